@@ -1,1 +1,1 @@
-"""Rules that the readers of PostgreSQL's WAL and of MySQL's binary log share."""
+"""An outbox table that is read from the log: the rules for both the WAL and the binary log."""

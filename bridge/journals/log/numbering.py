@@ -58,11 +58,6 @@ class Numbering(JsonStateValue):
     floor: int | None
     listed_by: str | None = None
 
-    def require_start(self, display_name: str, start: str) -> None:
-        """Raise `SetupError` if a first cursor would not begin where the configuration says."""
-        if start != self.start:
-            raise other_start(display_name, start, self.start)
-
 
 def other_start(display_name: str, configured: str, installed: str) -> SetupError:
     """Return the error for a ``start`` that the installation cannot obey."""
@@ -103,7 +98,7 @@ def warn_of_older_rows(display_name: str) -> None:
 
 
 def with_missing(page: Page, count: Callable[[int, int], int], highest: int = 2**63 - 1) -> Page:
-    """Return a page of a backfill in the order of its numbers, with `Page.missing` set.
+    """Return a page of a backfill in the order of its numbers, with its `Page.missing` added.
 
     `bridge init` lists only a digest and a number for each row, so a row that is deleted or
     rewritten before the backfill reads it is lost.
@@ -120,4 +115,4 @@ def with_missing(page: Page, count: Callable[[int, int], int], highest: int = 2*
     found = len({row.sequence_nr for row in page.rows if after < row.sequence_nr <= last})
     if found >= last - after:
         return page
-    return replace(page, missing=max(0, count(after, last) - found))
+    return replace(page, missing=page.missing + max(0, count(after, last) - found))

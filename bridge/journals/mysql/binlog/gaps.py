@@ -19,6 +19,7 @@ __all__ = [
     "SKIPPED",
     "Gap",
     "SkippedEntries",
+    "below_backfill",
     "last_skipped",
     "overtaken",
     "record_gap",
@@ -109,21 +110,19 @@ class SkippedEntries:
         session.rows(load("state", "forget_witnesses"), {"app": app, "journal": journal})
 
 
-def overtaken(
-    session: MysqlSession, table: MysqlTable, page: Page, last_skipped: GtidState
-) -> set[RowKey]:
+def overtaken(page: Page, last_skipped: GtidState) -> set[RowKey]:
     """Return the keys of a page's events that the rows of a later unreadable entry may precede.
 
     Those rows are published with the backfill: the table does not show which entry wrote a row.
-    Without sequence numbers, every event before the end of `last_skipped` is late: the backfill
-    lists no entities, and its rows may be deleted by now.
     """
     if not isinstance(page.window, BinlogPosition) or page.window.taken.covers(last_skipped):
         return set()
     earlier = (row for row in page.rows if not _follows(row.place[0], last_skipped))
-    keys = {RowKey(row.persistence_id, row.sequence_nr) for row in earlier}
-    if table.is_outbox_from_log or not keys:
-        return keys
+    return {RowKey(row.persistence_id, row.sequence_nr) for row in earlier}
+
+
+def below_backfill(session: MysqlSession, table: MysqlTable, keys: set[RowKey]) -> set[RowKey]:
+    """Return those keys for whose entity the backfill has a higher sequence number."""
     app, journal = table.reader or ("", "")
     params = {"app": app, "journal": journal, "ids": list({stored_id(pid) for pid, _ in keys})}
     highest: dict[str, int] = dict(session.rows(load("binlog", "highest_before"), params))

@@ -9,21 +9,22 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import cast
 
 from bridge.clock import wall_clock_ms
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.gtids import GtidState
-from bridge.core.model.numbering import counted, last_number
+from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position
-from bridge.core.model.restore_digests import is_witnessed, sign_in_log
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError, OperatorError, SetupError
-from bridge.journals.log.numbering import Numbering, require_listed_columns
+from bridge.journals.log.numbering import Numbering
+from bridge.journals.log.reader import LastEventsCheck, OutboxReader
 from bridge.journals.log.silence import silence_of
 from bridge.journals.mysql.binlog.events.rows import UnreadableError
-from bridge.journals.mysql.binlog.gaps import last_skipped, overtaken
+from bridge.journals.mysql.binlog.gaps import below_backfill, last_skipped, overtaken
 from bridge.journals.mysql.binlog.gtid_range import GoneError, end_after
 from bridge.journals.mysql.binlog.setup.checks import check_log
 from bridge.journals.mysql.binlog.setup.numbered_start import (
@@ -55,13 +56,13 @@ from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.findings import refuse
-from bridge.journals.ports.journal import LivePage
+from bridge.journals.ports.journal import JournalReader, LivePage
 from bridge.journals.ports.losses import STATEMENT_KEY
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.restores.witness import Witness, mismatch
 
-__all__ = ["BinlogJournal"]
+__all__ = ["open_binlog_journal"]
 
 CHECK_PERIOD_S = 2.0
 """Pause between two checks of the server's settings and the table's columns."""
@@ -85,12 +86,16 @@ def _log_start(live: _Open) -> BinlogPosition:
     return BinlogPosition(live.began, 0, live.numbering.last if live.numbering else 0)
 
 
-class BinlogJournal:
-    """A `JournalReader` of a table that names its reader; ``start: now`` means when `init` ran."""
+class _Binlog:
+    """The backfill and the log of a table that names its reader.
+
+    The two subclasses differ in where an event's sequence number comes from.
+    """
 
     def __init__(self, target: SqlTarget[MysqlTable], options: ReaderOptions) -> None:
         self._url = target.url
         self._table = table = target.table
+        self.display_name = table.table
         self._reader = target.relay
         self._start = target.start
         self._limits = options.limits
@@ -100,15 +105,16 @@ class BinlogJournal:
         self._witness = Witness(self._state, shard=self._shard)
         self._silence = silence_of(target.relay, options)
         self._query_silence = silence_of(target.relay, options, "responses")
-        self._originals = BinlogOriginals(target.url, table, options.limits)
         waits = options.writes_checkpoint and target.standbys == "synchronous"
         self._replica = SemiSyncBarrier(target.relay, is_wanted=waits)
         self._open: _Open | None = None
         self._follows_log = False
         self._next_check_s = 0.0
         self._timeline: int | None = None
+        self._has_new_primary = False
 
-    def attach(self, cursor: Cursor | None) -> Attached:
+    def open(self, cursor: Cursor | None) -> JournalIdentity:
+        """Connect, and check the database, its witness and its log."""
         self.close()
         session = self._connect(cursor is not None and isinstance(cursor.position, BinlogPosition))
         with session.closed_on_error():
@@ -123,15 +129,11 @@ class BinlogJournal:
             self._open = live = self._prepare(session)
             self._next_check_s = time.monotonic() + CHECK_PERIOD_S
         self._timeline = identity.timeline
-        if cursor is not None and cursor.identity.timeline != identity.timeline:
+        self._has_new_primary = cursor is not None and cursor.identity.timeline != self._timeline
+        if cursor is not None and self._has_new_primary:
             with self._requesting_start(session, cursor.position):
                 self._require_same_transaction(live, cursor)
-        elif cursor is not None and live.numbering and not is_witnessed(cursor):
-            self._require_last_events(live, cursor)  # another server may log in another order
-        position = self._first_position(live) if cursor is None else cursor.position
-        if live.numbering and self._writes_checkpoint and isinstance(position, BackfillPosition):
-            require_listed_columns(self._table.table, live.numbering.listed_by, self._table.layout)
-        return Attached(identity, position, self._begin(live, position), self._originals.remap)
+        return identity
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
         """`settle` needs no work: the server sends only durable transactions."""
@@ -143,15 +145,6 @@ class BinlogJournal:
                 return self._read_log(live if self._follows_log else self._reopen(), position)
             case _:
                 raise wrong_ordering(self._table.table, position)
-
-    def read_entity(
-        self, persistence_id: str, first: int, last: int
-    ) -> tuple[Sequence[JournalRow], bool]:
-        live = self._live()
-        if self._table.is_outbox_from_log:
-            return [], False
-        query = live.sql.for_entity("entity_journal", persistence_id, first, last)
-        return live.rows.page(*query, self._limits)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         session = self._live().session
@@ -208,41 +201,6 @@ class BinlogJournal:
         backfill, skipped = MysqlBackfill(session, sql, rows), last_skipped(session, self._reader)
         return _Open(session, sql, rows, backfill, log, began, numbering, skipped)
 
-    def _first_position(self, live: _Open) -> Position:
-        if live.numbering is not None:  # it decides what the backfill holds
-            live.numbering.require_start(self._table.table, self._start)
-            return BackfillPosition(by_entity=False)
-        if self._start == "now":
-            return BinlogPosition(live.began)  # the same for every shard, whenever it starts
-        return live.backfill.beginning()
-
-    def _begin(self, live: _Open, position: Position) -> Sequence[RowKey]:
-        """Check that everything after the position can still be read."""
-        if live.numbering is not None:
-            self._begin_numbered(live, live.numbering, position)
-            return ()  # each number is new, so the dedupe window needs no keys
-        if isinstance(position, BinlogPosition):
-            with self._requesting_start(live.session, position, (GoneError,)):
-                return live.log.begin(position, live.began)
-        if isinstance(position, BackfillPosition) and self._writes_checkpoint:
-            require_same_start(live.session, self._reader, self._shard, position, str(live.began))
-            live.log.check(BinlogPosition(live.began))
-            live.log.close()  # the server would drop a reader that idles during the backfill
-        return ()
-
-    def _begin_numbered(self, live: _Open, numbering: Numbering, position: Position) -> None:
-        if isinstance(position, BinlogPosition):
-            with self._requesting_start(live.session, position):
-                live.log.check(position)
-        elif isinstance(position, BackfillPosition):
-            require_numbering(live.session, self._reader, numbering)
-            with self._requesting_start(live.session, _log_start(live)):
-                live.log.check(_log_start(live))
-            live.log.close()
-            if self._writes_checkpoint:  # a new backfill may precede the same GTIDs
-                start = f"{live.began} {numbering.last}"
-                require_same_start(live.session, self._reader, self._shard, position, start)
-
     @contextmanager
     def _requesting_start(
         self,
@@ -265,7 +223,7 @@ class BinlogJournal:
                     self._state.put(session, STOPPED_AT, str(position.taken))
             raise
 
-    def _read_log(self, live: _Open, position: BinlogPosition) -> Page:
+    def _read_log(self, live: _Open, position: BinlogPosition) -> LivePage:
         try:
             with self._requesting_start(live.session, position, (GoneError, UnreadableError)):
                 until = end_after(live.session, self._table.table, position.taken)
@@ -287,20 +245,8 @@ class BinlogJournal:
         page = LivePage(
             rows, position, end, reached, log=log, wait=wait if live.log.can_wait else None
         )
-        if self._table.is_outbox_from_log:
-            logged = partial(logged_originals, self._table.layout, live.log.last_rows)
-            page = replace(
-                counted(page), originals=partial(self._originals.with_references, logged)
-            )
-        late = overtaken(live.session, self._table, page, live.last_skipped)
+        late = overtaken(page, live.last_skipped)
         return replace(page, late=late) if late else page
-
-    def _require_last_events(self, live: _Open, cursor: Cursor) -> None:
-        if isinstance(cursor.position, BinlogPosition):
-            with self._requesting_start(live.session, cursor.position):
-                live.log.begin(cursor.position, live.began)
-                if sign := sign_in_log(cursor, live.log.preceding):
-                    raise mismatch(self._reader, sign)
 
     def _require_same_transaction(self, live: _Open, cursor: Cursor) -> None:
         """Refuse a new primary whose log may continue with another transaction than the old one's.
@@ -335,14 +281,96 @@ class BinlogJournal:
         if rows:
             make_durable(live.session, self._reader)
         end: Position = position.after_row(rows[-1].place) if more else _log_start(live)
-        page = Page(rows, position, end, drained=False, log=self._state.log_position(live.session))
-        if live.numbering is None:
-            return page
-        page = live.backfill.with_missing(page, self._table)
-        originals = partial(self._originals.with_references, self._originals.of_backfill)
-        return LivePage(**vars(page), originals=originals)
+        return Page(rows, position, end, drained=False, log=self._state.log_position(live.session))
 
     def _live(self) -> _Open:
         if self._open is None:
             raise not_connected(self._table.table)
         return self._open
+
+
+class _StoredNumbers(_Binlog):
+    """Reads an event-sourcing journal; ``start: now`` means when `bridge init` ran."""
+
+    def attach(self, cursor: Cursor | None) -> Attached:
+        identity = self.open(cursor)
+        live = self._live()
+        position = self._first_position(live) if cursor is None else cursor.position
+        return Attached(identity, position, self._begin(live, position))
+
+    def read_entity(
+        self, persistence_id: str, first: int, last: int
+    ) -> tuple[Sequence[JournalRow], bool]:
+        live = self._live()
+        query = live.sql.for_entity("entity_journal", persistence_id, first, last)
+        return live.rows.page(*query, self._limits)
+
+    def _first_position(self, live: _Open) -> Position:
+        if self._start == "now":
+            return BinlogPosition(live.began)  # the same for every shard, whenever it starts
+        return live.backfill.beginning()
+
+    def _begin(self, live: _Open, position: Position) -> Sequence[RowKey]:
+        """Check that everything after the position can still be read."""
+        if isinstance(position, BinlogPosition):
+            with self._requesting_start(live.session, position, (GoneError,)):
+                return live.log.begin(position, live.began)
+        if isinstance(position, BackfillPosition) and self._writes_checkpoint:
+            require_same_start(live.session, self._reader, self._shard, position, str(live.began))
+            live.log.check(BinlogPosition(live.began))
+            live.log.close()  # the server would drop a reader that idles during the backfill
+        return ()
+
+    def _read_log(self, live: _Open, position: BinlogPosition) -> LivePage:
+        page = super()._read_log(live, position)
+        if not page.late:
+            return page
+        return replace(page, late=below_backfill(live.session, self._table, set(page.late)))
+
+
+class _BinlogOutbox(_Binlog):
+    """The `OutboxLog` of a table.
+
+    Every `overtaken` event is late: the backfill lists no entities, and its rows may be deleted.
+    """
+
+    def numbering(self) -> Numbering:
+        return cast("Numbering", self._live().numbering)  # `_prepare` has found it
+
+    def resumption(self) -> None:
+        """Only `bridge init` replaces a start whose log is purged."""
+
+    def seek(self, position: Position, check: LastEventsCheck | None) -> None:
+        live = self._live()
+        if isinstance(position, BinlogPosition):
+            with self._requesting_start(live.session, position):
+                if check and not self._has_new_primary:  # which may log in another order
+                    live.log.begin(position, live.began)
+                    check(live.log.preceding)
+                live.log.check(position)
+        elif isinstance(position, BackfillPosition):
+            require_numbering(live.session, self._reader, self.numbering())
+            with self._requesting_start(live.session, _log_start(live)):
+                live.log.check(_log_start(live))
+            live.log.close()
+            if self._writes_checkpoint:  # a new backfill may precede the same GTIDs
+                start = f"{live.began} {self.numbering().last}"
+                require_same_start(live.session, self._reader, self._shard, position, start)
+
+    def count_listed(self, after: int, last: int) -> int:
+        return self._live().backfill.count_listed(self._table, after, last)
+
+    def originals(self) -> BinlogOriginals:
+        return BinlogOriginals(self._url, self._table, self._limits)
+
+    def _read_log(self, live: _Open, position: BinlogPosition) -> LivePage:
+        page = super()._read_log(live, position)
+        logged = partial(logged_originals, self._table.layout, live.log.last_rows)
+        return replace(page, originals=partial(self.originals().with_references, logged))
+
+
+def open_binlog_journal(target: SqlTarget[MysqlTable], options: ReaderOptions) -> JournalReader:
+    """Return the reader that fits the table's layout."""
+    if target.table.is_outbox_from_log:
+        return OutboxReader(_BinlogOutbox(target, options), target, target.table.layout, options)
+    return _StoredNumbers(target, options)

@@ -1,8 +1,7 @@
 """Read the rows from before the installation, page by page."""
 
 from bridge.core.model.positions import BackfillPosition
-from bridge.core.model.rows import JournalRow, Page
-from bridge.journals.log.numbering import with_missing
+from bridge.core.model.rows import JournalRow
 from bridge.journals.mysql.db.row_fetcher import RowFetcher
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import MysqlStatements
@@ -51,15 +50,11 @@ class MysqlBackfill:
             self._at, self._number = position.after_row(rows[-1].place), number
         return rows, more
 
-    def with_missing(self, page: Page, table: MysqlTable, highest: int = 2**63 - 1) -> Page:
-        """Count the rows of a page that `bridge init` listed, with numbers up to `highest`."""
+    def count_listed(self, table: MysqlTable, after: int, last: int) -> int:
+        """Count the rows that `bridge init` listed with a number above `after`, up to `last`."""
         name = "count_listed" if table.reader else "count_keys"
         statement = self._statements.get("backfill", name)
-
-        def count(after: int, last: int) -> int:
-            return int(self._session.value(statement, {"after": after, "last": last}))
-
-        return with_missing(page, count, highest)
+        return int(self._session.value(statement, {"after": after, "last": last}))
 
     def _sort(self, position: BackfillPosition) -> None:
         order = _ORDERS[position.by_entity]

@@ -5,6 +5,7 @@ import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
@@ -13,6 +14,7 @@ from bridge.core.model.positions import BackfillPosition, GapsPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError
+from bridge.journals.log.numbering import with_missing
 from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import SemiSyncBarrier, make_durable
 from bridge.journals.mysql.db.id_holders import MysqlHorizon
@@ -130,7 +132,8 @@ class MysqlDatabase:
         end = position.after_row(rows[-1].place) if more else GapsPosition(0)
         page = Page(rows, position, end, drained=False, log=log)
         highest = reserved(read_state(live.session, "", self._table.table))
-        return live.backfill.with_missing(page, self._table, highest) if highest else page
+        count_listed = partial(live.backfill.count_listed, self._table)
+        return with_missing(page, count_listed, highest) if highest else page
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
         live = self._live()

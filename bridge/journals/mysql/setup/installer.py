@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from bridge.journals.mysql.binlog.setup.checks import check_dump
-from bridge.journals.mysql.binlog.setup.numbered_start import NumberedStart
-from bridge.journals.mysql.binlog.setup.start import BinlogStart, KeyedStart
+from bridge.journals.mysql.binlog.setup.numbered_start import start_of
+from bridge.journals.mysql.binlog.setup.start import BinlogStart
 from bridge.journals.mysql.db.catalog import columns, engine_of, key_index
 from bridge.journals.mysql.db.outbox_table import no_primary_key
 from bridge.journals.mysql.db.required_columns import has_unique_key
@@ -64,10 +64,8 @@ class MysqlInstaller(Installer):
             self._precheck(session, ddl, relay_role)
             self._change(session, ddl, relay_role)
             self._record(session, ddl)
-            if self._table.is_outbox_from_log:
-                NumberedStart(session, self._url, self._table, ddl.statements).renew(self._start)
-            elif self._table.reader is not None:
-                KeyedStart(session, self._url, self._table, ddl.statements).renew()
+            if self._table.reader is not None:
+                start_of(session, self._url, self._table, ddl.statements).renew(self._start)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         """`bridge_state` is dropped only if it is empty afterwards."""

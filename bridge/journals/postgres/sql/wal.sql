@@ -75,13 +75,29 @@ coalesce(sum(hashtextextended(concat_ws(':', c.oid, c.xmin, attached), 0))::text
 -- name: members
 tree, LATERAL (SELECT xmin, * FROM pg_catalog.pg_class WHERE oid = tree.oid OFFSET 0) AS c
 
+-- name: publication_oid
+SELECT coalesce((SELECT oid FROM pg_catalog.pg_publication WHERE pubname = {slot}), 0)
+
+-- name: probe
+-- Runs after each page, so it has as few scans as possible, and no join. An xmin changes with each
+-- change of its catalog row, even one that was undone.
+SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint,
+       ({table_version}),
+       concat_ws(' ',
+         current_setting('synchronous_standby_names'),
+         (SELECT wal_status || confirmed_flush_lsn::text FROM pg_catalog.pg_get_replication_slots()
+          WHERE slot_name = {slot}),
+         (SELECT xmin FROM pg_catalog.pg_publication WHERE pubname = {slot}),
+         ARRAY(SELECT xmin FROM pg_catalog.pg_publication_rel WHERE prpubid = {publication}::oid))
+
+-- name: version_of_table
+-- NULL if the table may have partitions or child tables. The first of them updates this row.
+SELECT concat(oid, ':', xmin) FROM pg_catalog.pg_class
+WHERE oid = to_regclass({table_text}) AND NOT relhassubclass
+
 -- name: version_of_tables
 {tree}
 SELECT {version} FROM {members}
-
--- name: tables_and_slot
--- Runs after each page. A second round trip would cost the server more than either part.
-SELECT * FROM ({tables}) AS tables, ({look}) AS slot
 
 -- name: partitions
 -- Lists the leaf partitions. An entry identifies every ATTACH on the path to one. No partition

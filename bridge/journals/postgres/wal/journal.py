@@ -15,25 +15,22 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import cast
 
-from psycopg import Connection
+from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
-from bridge.core.model.numbering import counted, with_numbers
+from bridge.core.model.numbering import with_numbers
 from bridge.core.model.positions import BackfillPosition, Position, WalPosition
-from bridge.core.model.restore_digests import KEPT_EVENTS, is_witnessed, sign_in_log
+from bridge.core.model.restore_digests import KEPT_EVENTS
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers import postgres
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
-from bridge.journals.log.numbering import (
-    Numbering,
-    require_listed_columns,
-    warn_of_older_rows,
-    with_missing,
-)
+from bridge.journals.log.numbering import Numbering
+from bridge.journals.log.reader import LastEventsCheck, OutboxReader
 from bridge.journals.log.silence import silence_of
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import RECENT_EVENTS, JournalReader, LivePage
@@ -90,7 +87,6 @@ class _Session:
     rows: WalRowConverter
     decoder: Decoder
     reader: WalReader
-    originals: WalOriginals
     numbering: Numbering | None
     guard: SlotGuard
     overtaken_before: int
@@ -104,12 +100,15 @@ class _Session:
         return self.database.conn
 
 
-class WalJournal(PostgresReader, ABC):
-    """A `JournalReader` of a table that names its reader; the role needs REPLICATION.
+class _Wal(PostgresReader, ABC):
+    """The backfill and the log of a table that names its reader; the role needs REPLICATION.
 
-    It reads the backfill, and then the log. The two subclasses differ in where an event's sequence
-    number comes from. A command's reader, unlike a relay's, leaves the slot alone.
+    The two subclasses differ in where an event's sequence number comes from. A command's reader,
+    unlike a relay's, leaves the slot alone.
     """
+
+    _keeps_rows = False
+    """Whether the decoder keeps each logged row, for the copy of a parked event."""
 
     def __init__(self, target: SqlTarget[JournalTable], options: ReaderOptions) -> None:
         super().__init__(target, options)
@@ -118,7 +117,8 @@ class WalJournal(PostgresReader, ABC):
         self._query_silence = silence_of(target.relay, options, "responses")
         self._session: _Session | None = None
 
-    def attach(self, cursor: Cursor | None) -> Attached:
+    def open(self, cursor: Cursor | None) -> JournalIdentity:
+        """Connect, and check the database, its witness and the slot."""
         self.close()
         conn = self._connect(unfiltered=True)
         catch_up = self._connect(" catch-up", unfiltered=True)
@@ -143,9 +143,8 @@ class WalJournal(PostgresReader, ABC):
             if cursor is None:
                 slot = self._renew_backfill(database, catch_up, slot)
                 identity = self._witness.establish(conn, None)
-            self._session = session = self._open(database, catch_up, slot, cursor, guard)
-            position = self._first_position(session) if cursor is None else cursor.position
-            return Attached(identity, position, self._begin(session, position, cursor))
+            self._session = self._open(database, catch_up, slot, cursor, guard)
+            return identity
 
     def read(self, position: Position, *, settle: bool) -> Page:
         session = self._live()
@@ -178,7 +177,12 @@ class WalJournal(PostgresReader, ABC):
 
     @abstractmethod
     def _seek(
-        self, session: _Session, position: WalPosition, earlier: int, cursor: Cursor | None, /
+        self,
+        session: _Session,
+        position: WalPosition,
+        earlier: int,
+        check: LastEventsCheck | None,
+        /,
     ) -> list[RowKey]:
         """Open the stream at a position, reading from `earlier`; return `Attached.recent`."""
 
@@ -218,7 +222,7 @@ class WalJournal(PostgresReader, ABC):
         queries = self._queries = self._queries.on(conn)
         now, numbering = database.slot_status(), database.numbering()
         has_released_log = (now.confirmed or 0) > slot.began
-        if has_released_log and not numbering and self._reads_whole_table(cursor):
+        if has_released_log and self._reads_whole_table(cursor):
             queries = ReadQueries(self._table, self._limits, all_is_backfill=True).on(conn)
             slot = replace(slot, began=now.flushed)
         rows = WalRowConverter(database, self._queries, self._limits)
@@ -227,18 +231,15 @@ class WalJournal(PostgresReader, ABC):
         decoder = Decoder(
             database,
             self._limits.event,
-            keeps_rows=self._table.is_outbox_from_log,
+            keeps_rows=self._keeps_rows,
             schemas=SchemaNames(database, second_stream),
             note_skipped=guard.watch.note_skipped if isinstance(guard.watch, MemberWatch) else None,
         )
         flush = partial(self._barrier.wait_for_current, conn)
         reader = WalReader(open_stream, decoder, self._limits, flush)
         pages = PostgresPageReader(conn, catch_up, queries)
-        originals = WalOriginals(self._url, self._label, database, self._limits)
         overtaken = int(database.read_state(OVERTAKEN_KEY) or 0)
-        return _Session(
-            database, slot, pages, rows, decoder, reader, originals, numbering, guard, overtaken
-        )
+        return _Session(database, slot, pages, rows, decoder, reader, numbering, guard, overtaken)
 
     def _stream_opener(self, database: WalDatabase) -> Callable[[int], WalStream]:
         """A relay names its copy of the slot after its shard, and ends its predecessor's."""
@@ -252,36 +253,12 @@ class WalJournal(PostgresReader, ABC):
         end_readers(database.conn, prefix)
         return partial(opener, copy=prefix)
 
-    def _first_position(self, session: _Session) -> Position:
-        if session.numbering is not None:
-            return self._first_numbered(session, session.numbering)
-        if self._start == "now":
-            return WalPosition(session.slot.began)
-        return self._backfill_beginning(session.conn)
-
-    def _first_numbered(self, session: _Session, numbering: Numbering) -> Position:
-        confirmed = session.database.slot_status().confirmed or 0
-        is_at_beginning = confirmed <= session.slot.began
-        if is_at_beginning or self._start != "now":
-            numbering.require_start(self.display_name, self._start)
-        if is_at_beginning:
-            return BackfillPosition(by_entity=False)
-        # The count of the released events is unknown. A number from the clock is above all of them,
-        # so no consumer takes a new event for a duplicate.
-        if self._is_relay:
-            warn_of_older_rows(self.display_name)
-        [(now_us,)] = session.database.execute("clock_us")
-        return WalPosition(confirmed, 0, now_us)
-
     def _begin(
-        self, session: _Session, position: Position, cursor: Cursor | None = None
+        self, session: _Session, position: Position, check: LastEventsCheck | None = None
     ) -> list[RowKey]:
         now = session.database.slot_status()
         require_retained(self.display_name, session.slot, now, position)
         if not isinstance(position, WalPosition):
-            if session.numbering is not None and self._is_relay:
-                listed_by = session.numbering.listed_by
-                require_listed_columns(self.display_name, listed_by, self._table.layout)
             return []
         if position.lsn > now.flushed:
             if self._is_relay:  # or a restart would be accepted once the WAL has passed the cursor
@@ -293,7 +270,7 @@ class WalJournal(PostgresReader, ABC):
         session.arrived = None
         session.copy = SlotCopy(now)
         earlier = max(now.confirmed or 0, position.lsn - KEPT_BYTES)
-        return self._seek(session, position, earlier, cursor)
+        return self._seek(session, position, earlier, check)
 
     def _read_backfill(self, session: _Session, position: BackfillPosition) -> Page:
         last_number = session.numbering.last if session.numbering else 0
@@ -320,6 +297,7 @@ class WalJournal(PostgresReader, ABC):
             try:
                 rows, taken = self._events(session, found, position)
             except OperatorError:  # name the cause if it is a column list or a generated column
+                session.guard.forget()
                 self._require_complete(session, position, moves=True)
                 raise
             repeated = session.rows.repeated(found[:taken], rows)
@@ -371,12 +349,19 @@ def _committed_before(
     }
 
 
-class _StoredNumbers(WalJournal):
+class _StoredNumbers(_Wal):
     """Reads an event-sourcing journal: its rows have sequence numbers, and stay in the table.
 
     ``start: now`` means the slot's start. If the slot has advanced past the backfill's snapshot, a
     relay without a cursor lists the table again, and a command reads all of it.
     """
+
+    def attach(self, cursor: Cursor | None) -> Attached:
+        identity = self.open(cursor)
+        session = self._live()
+        with self._errors("opening"):
+            position = self._first_position(session) if cursor is None else cursor.position
+            return Attached(identity, position, self._begin(session, position))
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
@@ -386,8 +371,13 @@ class _StoredNumbers(WalJournal):
             query = self._queries.entity(persistence_id, first, last)
             return read_rows(session.conn, self._queries, self._limits, query)
 
+    def _first_position(self, session: _Session) -> Position:
+        if self._start == "now":
+            return WalPosition(session.slot.began)
+        return self._backfill_beginning(session.conn)
+
     def _seek(
-        self, session: _Session, position: WalPosition, earlier: int, _cursor: Cursor | None, /
+        self, session: _Session, position: WalPosition, earlier: int, _: LastEventsCheck | None, /
     ) -> list[RowKey]:
         recent = deque[RowKey](maxlen=RECENT_EVENTS)
 
@@ -401,8 +391,6 @@ class _StoredNumbers(WalJournal):
     def _events(
         self, session: _Session, found: Sequence[WalRow], _after: WalPosition, /
     ) -> tuple[Sequence[JournalRow], int]:
-        if self._table.is_pattern:
-            return rows_of_members(session.rows, session.decoder, found)
         return session.rows.rows(found)
 
     def _renew_backfill(self, database: WalDatabase, lock: _Conn, slot: Slot, /) -> Slot:
@@ -424,38 +412,55 @@ class _StoredNumbers(WalJournal):
         return isinstance(cursor.position, BackfillPosition) if cursor else self._start != "now"
 
 
-class _AssignedNumbers(WalJournal):
-    """Reads an outbox table or logical decoding messages, and numbers the events in commit order.
+class _WalOutbox(_Wal):
+    """The `OutboxLog` of a table, a pattern of tables, or logical decoding messages."""
 
-    The slot may hold an event's only copy. So a new cursor starts where the slot is, and a parked
-    event keeps its original row in Kafka (decisions 119 and 139).
-    """
+    _keeps_rows = True
 
-    def attach(self, cursor: Cursor | None) -> Attached:
-        return replace(super().attach(cursor), remap=self._live().originals.remap)
+    def numbering(self) -> Numbering:
+        return cast("Numbering", self._live().numbering)  # `require_slot` has found it
 
-    def read_entity(self, *_: object, **__: object) -> tuple[Sequence[JournalRow], bool]:
-        self._live()
-        return [], False
+    def resumption(self) -> Position | None:
+        """The slot may hold an event's only copy, so a new cursor starts where the slot is."""
+        session = self._live()
+        with self._errors("opening"):
+            confirmed = session.database.slot_status().confirmed or 0
+            if confirmed <= session.slot.began:
+                return None
+            # The count of the released events is unknown. A number from the clock is above all of
+            # them, so no consumer takes a new event for a duplicate.
+            [(now_us,)] = session.database.execute("clock_us")
+            return WalPosition(confirmed, 0, now_us)
+
+    def seek(self, position: Position, check: LastEventsCheck | None) -> None:
+        with self._errors("opening"):
+            self._begin(self._live(), position, check)
+
+    def count_listed(self, after: int, last: int) -> int:
+        bounds = {"after": sql.Literal(after), "last": sql.Literal(last)}
+        with self._errors():
+            [(count,)] = self._live().database.execute("count_listed", **bounds)
+        return int(count)
+
+    def originals(self) -> WalOriginals:
+        return WalOriginals(self._url, self._label, self._live().database, self._limits)
 
     def _seek(
-        self, session: _Session, position: WalPosition, earlier: int, cursor: Cursor | None, /
+        self,
+        session: _Session,
+        position: WalPosition,
+        earlier: int,
+        check: LastEventsCheck | None,
+        /,
     ) -> list[RowKey]:
-        if cursor is None or is_witnessed(cursor):
+        if check is None:
             session.reader.begin(position, position.lsn)
-        elif sign := sign_in_log(cursor, self._seek_past_events(session, position, earlier)):
-            raise mismatch(self._state.relay, sign)
-        return []  # each number is new, so the dedupe window needs no keys
-
-    def _seek_past_events(
-        self, session: _Session, position: WalPosition, earlier: int
-    ) -> Sequence[JournalRow]:
-        """Seek to a position; return the last events before it, if their columns still fit."""
+            return []
         last = deque[WalRow](maxlen=KEPT_EVENTS)
         earlier = max(earlier, session.slot.began)
         session.reader.begin(position, earlier, last.extend, keys_only=False)
-        with suppress(UnfitRowsError):
-            return [event for row in last for event in session.rows.rows([row])[0]]
+        with suppress(UnfitRowsError):  # their columns have changed, so they prove nothing
+            check([event for row in last for event in session.rows.rows([row])[0]])
         return []
 
     def _events(
@@ -468,20 +473,18 @@ class _AssignedNumbers(WalJournal):
         return with_numbers(rows, first), taken
 
     def _finished(self, session: _Session, page: LivePage, found: Sequence[WalRow], /) -> LivePage:
-        return replace(counted(page), originals=partial(logged_originals, session.decoder, found))
+        return replace(page, originals=partial(logged_originals, session.decoder, found))
 
     def _read_backfill(self, session: _Session, position: BackfillPosition) -> Page:
         page = super()._read_backfill(session, position)
-        if not self._is_relay:
-            return page
-        page = with_missing(page, session.database.count_listed)
-        if isinstance(page.end, WalPosition):  # the last page
-            page = replace(page, missing=page.missing + unlisted_rows(session.database))
-        return LivePage(**vars(page), originals=session.originals.of_backfill)
+        is_last = isinstance(page.end, WalPosition)
+        if is_last and self._is_relay:
+            return replace(page, missing=unlisted_rows(session.database))
+        return page
 
 
 def open_wal_journal(target: SqlTarget[JournalTable], options: ReaderOptions) -> JournalReader:
     """Return the reader that fits the table's layout."""
     if target.table.is_outbox_from_log:
-        return _AssignedNumbers(target, options)
+        return OutboxReader(_WalOutbox(target, options), target, target.table.layout, options)
     return _StoredNumbers(target, options)

@@ -23,7 +23,7 @@ from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
-from bridge.journals.postgres.db.table_expressions import journal_source, row_age, stored_source
+from bridge.journals.postgres.db.table_expressions import journal_source
 from bridge.journals.shared.restores.witness import IF_LOG_GAP
 from bridge.layouts import BRIDGE_COLUMNS
 from bridge.layouts.references import SCHEMA, TABLE
@@ -150,9 +150,6 @@ class WalDatabase:
             "seal": sql.Literal(self.seal),
             "read_columns": sql.Literal(list(read_columns(table))),
         }
-        if table.is_outbox_from_log:
-            self._values["stored"] = stored_source(table, "xmin", "cmin")
-            self._values["age"] = row_age(table)
         for part in ("tree", "members", "version"):
             self._values[part] = sql.SQL(compose(_FILE, part, **self._values))
         self._composed: dict[str, str] = {}
@@ -191,6 +188,10 @@ class WalDatabase:
         row = self.execute("noted", key=sql.Literal(key)).fetchone()
         return None if row is None else str(row[0])
 
+    def state(self) -> dict[str, str]:
+        """Return all values of the journal's reader in `bridge_state`."""
+        return dict(self.execute("all_noted").fetchall())
+
     def write_state(self, key: str, value: str) -> None:
         """Store a value of the journal's reader in `bridge_state`."""
         self.execute("note", key=sql.Literal(key), value=sql.Literal(value))
@@ -220,16 +221,6 @@ class WalDatabase:
         # Another relay may be using it, or have moved it just now.
         with suppress(errors.ObjectInUse, errors.ObjectNotInPrerequisiteState):
             self.execute("keep_alive")
-
-    def count_listed(self, after: int, last: int) -> int:
-        """Count the rows of the backfill with a number above `after`, up to `last`."""
-        [(count,)] = self.execute("count_listed", after=sql.Literal(after), last=sql.Literal(last))
-        return int(count)
-
-    def count_deleted(self, after: int) -> int:
-        """Count the rows of the backfill with a number above `after` that it would not find."""
-        [(count,)] = self.execute("count_deleted", after=sql.Literal(after))
-        return int(count)
 
 
 def read_columns(table: JournalTable) -> tuple[str, ...]:

@@ -18,10 +18,12 @@ from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.installer import PostgresInstaller
+from bridge.journals.postgres.wal import slot_guard
 from bridge.journals.postgres.wal.journal import open_wal_journal
 from bridge.journals.postgres.wal.retention.advancing import WalRetention
 from bridge.journals.postgres.wal.setup import slot_creation as creation
 from bridge.journals.postgres.wal.setup.installer import WalInstaller
+from bridge.journals.postgres.wal.slot import WalDatabase
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.journals.postgres.subject import PostgresSubject
@@ -133,6 +135,64 @@ def test_a_publication_that_was_changed_for_a_while_is_noticed(shop: Shop) -> No
         reading.poll()
     [found] = shop.installer().inspect().errors
     assert "publication" in found.what
+
+
+@pytest.fixture
+def only_probes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Leave it to the probe after each page to notice a change."""
+    monkeypatch.setattr(slot_guard, "FULL_CHECK_S", float("inf"))
+
+
+@pytest.mark.usefixtures("only_probes")
+def test_a_page_needs_no_full_check_while_nothing_changes(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reading = caught_up(shop)
+    monkeypatch.setattr(WalDatabase, "slot_status", lambda _: pytest.fail("a full check"))
+    for number in range(2, 5):
+        shop.fill("p", number, number)
+        assert keys(reading.poll()) == [("p", number)]
+
+
+@pytest.mark.usefixtures("only_probes")
+@pytest.mark.parametrize(
+    ("change", "problem"),
+    [
+        ("ALTER PUBLICATION {0} SET (publish = 'truncate')", "was changed"),
+        ("ALTER PUBLICATION {0} DROP TABLE events", "was changed"),
+        ("CREATE TABLE child () INHERITS (events)", "child table child"),
+        ("ALTER TABLE events RENAME TO old; CREATE TABLE events (LIKE old)", "taken its name"),
+        ("ALTER TABLE events RENAME TO old", "does not exist"),
+    ],
+)
+def test_a_change_that_hides_rows_stops_the_next_page(
+    shop: Shop, change: str, problem: str
+) -> None:
+    reading = caught_up(shop)
+    [[name]] = shop.slots()
+    shop.run(change.format(name))
+    with pytest.raises((OperatorError, SetupError), match=problem):
+        reading.page()
+
+
+@pytest.mark.usefixtures("only_probes")
+def test_a_change_of_a_partition_stops_the_next_page(database_url: str) -> None:
+    with closing(Shop(database_url, TABLE, prepared=True)) as shop:
+        shop.run(
+            "CREATE TABLE events (persistence_id text, sequence_nr bigint, payload text, tags text,"
+            " timestamp bigint, PRIMARY KEY (persistence_id, sequence_nr))"
+            " PARTITION BY LIST (persistence_id)"
+        )
+        shop.installer().install(None)
+        reading = Reading(shop)
+        reading.poll()
+        shop.run("CREATE TABLE part PARTITION OF events DEFAULT")
+        for number in (1, 2):
+            shop.fill("p", number, number)
+            assert keys(reading.poll()) == [("p", number)]
+        shop.run("ALTER TABLE part SET UNLOGGED")
+        with pytest.raises(OperatorError, match="part was not logged"):
+            reading.page()
 
 
 def test_only_inserts_count_and_rows_deleted_since_still_arrive(shop: Shop) -> None:

@@ -13,24 +13,27 @@ from bridge.journals.mysql.binlog.setup.numbered_start import (
     NumberedStart,
     numbering_of,
     request_start,
+    start_of,
 )
 from bridge.journals.mysql.binlog.setup.reset_detector import require_same_log
-from bridge.journals.mysql.binlog.setup.start import PURGED, BinlogStart, start_position
+from bridge.journals.mysql.binlog.setup.start import PURGED, BinlogStart, KeyedStart, start_position
 from bridge.journals.mysql.db.catalog import engine_of
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state, write_state
-from bridge.journals.mysql.db.table import STATE_TABLE
+from bridge.journals.mysql.db.table import STATE_TABLE, MysqlTable
 from bridge.journals.mysql.setup.ddl import Ddl
 from bridge.journals.mysql.setup.inspect import check_primary
 from bridge.journals.mysql.setup.installer import MysqlInstaller
 from bridge.journals.ports.findings import refuse
+from bridge.journals.ports.journal import Installer
 from bridge.journals.ports.risks import Risk
 from bridge.journals.ports.start import StartRecord
+from bridge.journals.shared.factories import SqlTarget
 
-__all__ = ["BinlogInstaller"]
+__all__ = ["open_binlog_installer"]
 
 
-class BinlogInstaller(MysqlInstaller):
+class _BinlogInstaller(MysqlInstaller):
     """Installs for the reader that the table names."""
 
     def install(self, relay_role: str | None) -> None:
@@ -59,10 +62,67 @@ class BinlogInstaller(MysqlInstaller):
             gap = recorded_gap(session, self._relay)
             return log_start_record(read_state(session, *self._relay), gap.why if gap else None)
 
-    def is_start_purged(self) -> bool:
-        """Implement `HasPurgeableStart`. With sequence numbers, `install` needs no cursor."""
-        if not self._table.is_outbox_from_log:
+    def only_in_log(self, position: Position | None) -> int:
+        with self._connection() as (session, ddl):
+            if (began := self._began(session)) is None:
+                return 0
+            since = position if isinstance(position, BinlogPosition) else BinlogPosition(began)
+            if not self._continues(session, ddl, since.taken):
+                since = BinlogPosition(oldest_retained(session))
+            start = start_of(session, self._url, self._table, ddl.statements)
+            return start.count_deleted(since, end_now(session))
+
+    def log_gap(self, position: Position | None) -> str | None:
+        with self._connection() as (session, ddl):
+            if (began := self._began(session)) is None:
+                return None
+            taken = position.taken if isinstance(position, BinlogPosition) else None
+            gap = recorded_gap(session, self._relay)
+            if gap and (taken is None or gap.until is None or not taken.covers(gap.until)):
+                return gap.why
+            if taken is not None and not end_now(session).covers(taken):
+                return None  # a restored database: the cursor has read all that it has
+            if taken is not None and self._continues(session, ddl, taken):
+                return None
+            # After a failover the cursor may be in another history, while the whole log is there.
+            is_after_start = taken is None or taken.covers(began)
+            return None if is_after_start and self._continues(session, ddl, began) else PURGED
+
+    def accept_log_gap(self) -> None:
+        with self._connection() as (session, _):
+            if recorded_gap(session, self._relay):
+                write_state(session, self._relay, {LOG_GAP_KEY: ""})
+
+    def _began(self, session: MysqlSession) -> GtidState | None:
+        return start_position(session, self._relay) if engine_of(session, STATE_TABLE) else None
+
+    def _continues(self, session: MysqlSession, ddl: Ddl, taken: GtidState) -> bool:
+        try:
+            require_same_log(session, self._relay, self._table.table)
+        except OperatorError:
             return False
+        return BinlogStart(session, self._url, self._table, ddl.statements).is_available(taken)
+
+
+class _KeyedInstaller(_BinlogInstaller):
+    """For a table with sequence numbers, whose `install` needs no cursor to replace a start."""
+
+    def skipped_by_new_cursor(self, position: Position | None) -> int:
+        if not isinstance(position, BinlogPosition):
+            return 0
+        with self._connection() as (session, ddl):
+            began = self._began(session)
+            if began is None or not self._continues(session, ddl, position.taken):
+                return 0
+            start = KeyedStart(session, self._url, self._table, ddl.statements)
+            return start.count_deleted(position, began, SkippedEntries(began))
+
+
+class _OutboxInstaller(_BinlogInstaller):
+    """For an outbox table, whose start and numbers are kept as long as a cursor can use them."""
+
+    def is_start_purged(self) -> bool:
+        """Implement `HasPurgeableStart`."""
         with self._connection() as (session, _):
             if (began := self._began(session)) is None:
                 return False
@@ -98,53 +158,7 @@ class BinlogInstaller(MysqlInstaller):
                 request_start(session, self._relay, PURGED)
                 NumberedStart(session, self._url, self._table, ddl.statements).renew(self._start)
 
-    def only_in_log(self, position: Position | None) -> int:
-        with self._connection() as (session, ddl):
-            if (began := self._began(session)) is None:
-                return 0
-            since = position if isinstance(position, BinlogPosition) else BinlogPosition(began)
-            if not self._continues(session, ddl, since.taken):
-                since = BinlogPosition(oldest_retained(session))
-            start = BinlogStart(session, self._url, self._table, ddl.statements)
-            return start.count_deleted(since, end_now(session))
 
-    def skipped_by_new_cursor(self, position: Position | None) -> int:
-        if self._table.is_outbox_from_log or not isinstance(position, BinlogPosition):
-            return 0
-        with self._connection() as (session, ddl):
-            began = self._began(session)
-            if began is None or not self._continues(session, ddl, position.taken):
-                return 0
-            start = BinlogStart(session, self._url, self._table, ddl.statements)
-            return start.count_deleted(position, began, SkippedEntries(began))
-
-    def log_gap(self, position: Position | None) -> str | None:
-        with self._connection() as (session, ddl):
-            if (began := self._began(session)) is None:
-                return None
-            taken = position.taken if isinstance(position, BinlogPosition) else None
-            gap = recorded_gap(session, self._relay)
-            if gap and (taken is None or gap.until is None or not taken.covers(gap.until)):
-                return gap.why
-            if taken is not None and not end_now(session).covers(taken):
-                return None  # a restored database: the cursor has read all that it has
-            if taken is not None and self._continues(session, ddl, taken):
-                return None
-            # After a failover the cursor may be in another history, while the whole log is there.
-            is_after_start = taken is None or taken.covers(began)
-            return None if is_after_start and self._continues(session, ddl, began) else PURGED
-
-    def accept_log_gap(self) -> None:
-        with self._connection() as (session, _):
-            if recorded_gap(session, self._relay):
-                write_state(session, self._relay, {LOG_GAP_KEY: ""})
-
-    def _began(self, session: MysqlSession) -> GtidState | None:
-        return start_position(session, self._relay) if engine_of(session, STATE_TABLE) else None
-
-    def _continues(self, session: MysqlSession, ddl: Ddl, taken: GtidState) -> bool:
-        try:
-            require_same_log(session, self._relay, self._table.table)
-        except OperatorError:
-            return False
-        return BinlogStart(session, self._url, self._table, ddl.statements).is_available(taken)
+def open_binlog_installer(target: SqlTarget[MysqlTable]) -> Installer:
+    """Return the installer that fits the table's layout."""
+    return (_OutboxInstaller if target.table.is_outbox_from_log else _KeyedInstaller)(target)

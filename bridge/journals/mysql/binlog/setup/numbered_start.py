@@ -5,19 +5,15 @@ has asked for that, and then keeps as much of the log as the server still has. A
 log after the start is left out of the backfill. So the backfill has the rows of unreadable entries.
 """
 
-from itertools import count, islice
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
 
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BinlogPosition
 from bridge.errors import OperatorError
-from bridge.journals.log.numbering import NUMBERING_KEY, Numbering, digested_columns
-from bridge.journals.log.old_rows import (
-    MAX_SUMMED_ROWS,
-    OLD_ROWS_KEY,
-    BackfillChoice,
-    OldRows,
-    plan_listing,
-)
+from bridge.journals.log.numbering import NUMBERING_KEY, Numbering
+from bridge.journals.log.old_rows import MAX_SUMMED_ROWS, OLD_ROWS_KEY, number_backfill
 from bridge.journals.mysql.binlog.gaps import Gap, SkippedEntries, record_gap
 from bridge.journals.mysql.binlog.gtid_range import oldest_retained
 from bridge.journals.mysql.binlog.setup.reset_detector import NOTED_EVENT
@@ -29,19 +25,20 @@ from bridge.journals.mysql.binlog.setup.start import (
     RESET,
     STOPPED_AT,
     BinlogStart,
+    KeyedStart,
     discard_start,
     open_snapshot,
     start_position,
 )
+from bridge.journals.mysql.binlog.stream.reader import pending_rows
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.state import read_state, write_state
-from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.statements import MysqlStatements, load
+from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.older_rows import warn_of_unknown_order
-from bridge.journals.ports.outbox_table import MARKS_KEY
-from bridge.journals.shared.poller_note import parse_note, sent_up_to
 from bridge.journals.shared.restores.witness import IF_LOG_GAP, REANCHOR
 
-__all__ = ["NumberedStart", "numbering_of", "request_start", "require_numbering"]
+__all__ = ["NumberedStart", "numbering_of", "request_start", "require_numbering", "start_of"]
 
 _REQUESTED = "binlog_start_requested"
 """Key of the reason why the start position or its numbers must not serve a new cursor."""
@@ -74,7 +71,7 @@ def require_numbering(session: MysqlSession, reader: tuple[str, str], known: Num
 class NumberedStart(BinlogStart):
     """The start of a table without sequence numbers: the backfill lists digests."""
 
-    def renew(self, start: str) -> None:
+    def renew(self, start: str, /) -> None:
         """Set the start position, unless there is one that no reader has found unusable.
 
         If this is interrupted, no new cursor starts until it is run again.
@@ -90,8 +87,11 @@ class NumberedStart(BinlogStart):
         was_reset = state.get(ABANDONED) == RESET
         retained = None if was_reset else self._retained()
         with open_snapshot(session, self._url) as (snapshot, seen, until):
-            listing = self._plan_listing(snapshot, start)
-            numbering = self._number_rows(snapshot, start, listing)
+            earlier, recorded = numbering_of(session, reader), read_state(session, *reader)
+            now_us = int(session.value(load("binlog", "clock_us")))
+            base = max(now_us, earlier.last if earlier else 0)
+            rows = _SnapshotRows(snapshot, self._table, self._sql, self._add_keys)
+            numbering, old = number_backfill(rows, recorded, self._table.layout, start, base)
         began = seen if retained is None else retained
         skipped = SkippedEntries(until)
         self._remove_logged(began, until, skipped)
@@ -102,9 +102,18 @@ class NumberedStart(BinlogStart):
                 record_gap(session, reader, Gap(PURGED, retained))
             skipped.store(session, self._table)
             write_state(session, reader, {BEGAN: str(began), NUMBERING_KEY: numbering.text})
-            write_state(session, reader, {OLD_ROWS_KEY: listing.old.text})
+            write_state(session, reader, {OLD_ROWS_KEY: old.text})
             for key in (_REQUESTED, ABANDONED, STOPPED_AT, NOTED_EVENT):
                 session.rows(load("state", "forget"), {**self._named, "key": key})
+
+    def count_deleted(self, since: BinlogPosition, until: GtidState) -> int:
+        """See `KeyedStart.count_deleted`."""
+        keys, deleted = self._logged_digests(since, until, None), 0
+        while block := list(islice(keys, BLOCK_ROWS)):
+            found = self._session.rows(self._sql.get("binlog", "kept_keys"), {"keys": block})
+            kept = {key for (key,) in found}
+            deleted += sum(key not in kept for key in block)
+        return deleted
 
     def _retained(self) -> GtidState | None:
         """Return the earlier start, or else the oldest position after it that the log has."""
@@ -116,51 +125,55 @@ class NumberedStart(BinlogStart):
                 return since
         return None
 
-    def _plan_listing(self, snapshot: MysqlSession, start: str) -> BackfillChoice:
-        def highest() -> int | None:
-            found = snapshot.value(self._sql.get("binlog", "floor"))
-            return None if found is None else int(found)
-
-        def summed(floor: int) -> tuple[int, int]:
-            bounds = {"floor": str(floor), "limit": str(MAX_SUMMED_ROWS)}
-            [(rows, total)] = snapshot.rows(self._sql.get("binlog", "sum_old_rows", **bounds))
-            return int(rows), int(total)
-
-        earlier = numbering_of(self._session, self._reader)
-        recorded = OldRows.parse(read_state(self._session, *self._reader).get(OLD_ROWS_KEY))
-        return plan_listing(start, earlier, recorded, highest, summed)
-
-    def _number_rows(
-        self, snapshot: MysqlSession, start: str, listing: BackfillChoice
-    ) -> Numbering:
-        """Number the backfill. With ``start: now``, it is what may be newer than the first init."""
-        session, sql = self._session, self._sql
-        earlier = numbering_of(session, self._reader)
-        last = max(int(session.value(load("binlog", "clock_us"))), earlier.last if earlier else 0)
-        if listing.is_empty:
-            return Numbering(start, last, listing.floor)
-        wanted = "TRUE" if listing.above is None else f"NULLIF(age, 0) > {listing.above}"
-        warn_of_unknown_order(snapshot, self._table, sql, wanted)
-        statement = self._listing_statement(listing, wanted)
-        listed_by = None
-        for block in snapshot.blocks(statement, BLOCK_ROWS):
-            keys = [(key, number) for (key,), number in zip(block, count(last + 1), strict=False)]
-            self._add_keys(keys)
-            last += len(keys)
-            listed_by = digested_columns(self._table.layout)
-        return Numbering(start, last, listing.floor, listed_by)
-
-    def _listing_statement(self, listing: BackfillChoice, wanted: str) -> str:
-        """Return the query for the `wanted` rows, with the marked ones that are no poller's."""
-        note = parse_note(read_state(self._session, *self._reader).get(MARKS_KEY))
-        above, sql = listing.marked_above(sent_up_to(note, self._table.layout)), self._sql
-        if above is None:
-            return sql.get("install", "keys_in_order", wanted=wanted)
-        wanted = f"{wanted} AND (NOT is_sent OR age > {above:d})"
-        return sql.get("install", "keys_in_order", wanted=wanted, waiting=sql.fill("{sent_or_not}"))
+    def _logged_digests(
+        self, since: BinlogPosition, until: GtidState, skipped: SkippedEntries | None
+    ) -> Iterator[str]:
+        rows = pending_rows(
+            self._session, self._url, self._table, since, until, skipped, as_keys=True
+        )
+        return (row.persistence_id for row in rows)
 
     def _remove_logged(self, since: GtidState, until: GtidState, skipped: SkippedEntries) -> None:
         """Take the rows that were inserted between two positions out of the backfill."""
         keys = self._logged_digests(BinlogPosition(since), until, skipped)
         while block := list(islice(keys, BLOCK_ROWS)):
             self._session.rows(load("binlog", "remove_before"), {**self._named, "keys": block})
+
+
+@dataclass(frozen=True)
+class _SnapshotRows:
+    """A `ListedTable`. Another session lists the keys, because the snapshot's is streaming them."""
+
+    snapshot: MysqlSession
+    table: MysqlTable
+    sql: MysqlStatements
+    add_keys: Callable[[Sequence[Sequence[object]]], None]
+
+    def highest_age(self) -> int | None:
+        found = self.snapshot.value(self.sql.get("binlog", "floor"))
+        return None if found is None else int(found)
+
+    def sum_old_rows(self, floor: int) -> tuple[int, int]:
+        bounds = {"floor": str(floor), "limit": str(MAX_SUMMED_ROWS)}
+        [(rows, total)] = self.snapshot.rows(self.sql.get("binlog", "sum_old_rows", **bounds))
+        return int(rows), int(total)
+
+    def number_rows(self, base: int, above: int | None, marked_above: int | None) -> int:
+        parts = {"wanted": "TRUE" if above is None else f"NULLIF(age, 0) > {above}"}
+        warn_of_unknown_order(self.snapshot, self.table, self.sql, parts["wanted"])
+        if marked_above is not None:
+            parts["wanted"] += f" AND (NOT is_sent OR age > {marked_above:d})"
+            parts["waiting"] = self.sql.fill("{sent_or_not}")
+        statement, last = self.sql.get("install", "keys_in_order", **parts), base
+        for block in self.snapshot.blocks(statement, BLOCK_ROWS):
+            self.add_keys([(key, number) for number, (key,) in enumerate(block, last + 1)])
+            last += len(block)
+        return last - base
+
+
+def start_of(
+    session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements
+) -> NumberedStart | KeyedStart:
+    """Return the start that fits the table's layout."""
+    kind = NumberedStart if table.is_outbox_from_log else KeyedStart
+    return kind(session, url, table, sql)

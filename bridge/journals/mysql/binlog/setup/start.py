@@ -93,44 +93,12 @@ class BinlogStart:
             log.close()
         return True
 
-    def count_deleted(
-        self, since: BinlogPosition, until: GtidState, skipped: SkippedEntries | None = None
-    ) -> int:
-        """Count the events between two positions that only the log holds: their rows are gone.
-
-        Raises:
-            OperatorError: that part of the log is gone or unreadable.
-        """
-        session, sql, count = self._session, self._sql, 0
-        if self._table.is_outbox_from_log:
-            keys = self._logged_digests(since, until, skipped)
-            while block := list(islice(keys, BLOCK_ROWS)):
-                found = session.rows(sql.get("binlog", "kept_keys"), {"keys": block})
-                kept = {key for (key,) in found}
-                count += sum(key not in kept for key in block)
-            return count
-        rows = pending_rows(session, self._url, self._table, since, until, skipped)
-        events = (row[:2] for row in rows)
-        while pairs := list(islice(events, BLOCK_ROWS)):
-            wanted = {"keys": [(sql.raw_id(pid), number) for pid, number in pairs]}
-            present = set(session.rows(sql.get("binlog", "kept_events"), wanted))
-            count += sum(pair not in present for pair in pairs)
-        return count
-
     def forget(self) -> None:
         """Delete the start position, its backfill keys and the recorded log event."""
         keys = BEGAN, ABANDONED, STOPPED_AT, SKIPPED, LAST_SKIPPED, NOTED_EVENT, NUMBERING_KEY
         for key in keys:
             self._session.rows(load("state", "forget"), {**self._named, "key": key})
         self._forget_keys()
-
-    def _logged_digests(
-        self, since: BinlogPosition, until: GtidState, skipped: SkippedEntries | None
-    ) -> Iterator[str]:
-        rows = pending_rows(
-            self._session, self._url, self._table, since, until, skipped, as_keys=True
-        )
-        return (row.persistence_id for row in rows)
 
     def _forget_keys(self) -> None:
         """Delete the backfill keys."""
@@ -154,7 +122,7 @@ class BinlogStart:
 class KeyedStart(BinlogStart):
     """The start of a table with sequence numbers: the backfill lists its keys."""
 
-    def renew(self) -> None:
+    def renew(self, _start: str, /) -> None:
         """Set a new start, unless everything after an earlier start can still be read.
 
         It is now, unless that would leave out deleted events after an unreadable or purged part.
@@ -182,6 +150,23 @@ class KeyedStart(BinlogStart):
             self._set_start()
         else:
             self._set_earlier_start(stopped)
+
+    def count_deleted(
+        self, since: BinlogPosition, until: GtidState, skipped: SkippedEntries | None = None
+    ) -> int:
+        """Count the events between two positions that only the log holds: their rows are gone.
+
+        Raises:
+            OperatorError: that part of the log is gone or unreadable.
+        """
+        session, sql, count = self._session, self._sql, 0
+        rows = pending_rows(session, self._url, self._table, since, until, skipped)
+        events = (row[:2] for row in rows)
+        while pairs := list(islice(events, BLOCK_ROWS)):
+            wanted = {"keys": [(sql.raw_id(pid), number) for pid, number in pairs]}
+            present = set(session.rows(sql.get("binlog", "kept_events"), wanted))
+            count += sum(pair not in present for pair in pairs)
+        return count
 
     def _set_start(self) -> None:
         """Record the current rows as the backfill. If interrupted, it leaves no start position."""

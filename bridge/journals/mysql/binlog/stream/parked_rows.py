@@ -87,6 +87,9 @@ class BinlogOriginals:
 
     def of_backfill(self, events: Sequence[JournalRow]) -> Mapping[int, Original]:
         """Return the originals of those events of the backfill whose rows are still there."""
+        return self.with_references(self._listed_rows, events)
+
+    def _listed_rows(self, events: Sequence[JournalRow]) -> Mapping[int, Original]:
         originals, room = {}, BACKFILL_BYTES
         with self._connect("mapping") as session:
             found = columns(session, self._table.table)

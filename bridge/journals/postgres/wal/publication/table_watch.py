@@ -7,7 +7,7 @@ from psycopg import sql
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.findings import Finding, error, refuse
 from bridge.journals.postgres.wal.publication.undone_changes import report_undone_changes
-from bridge.journals.postgres.wal.slot import SlotStatus, WalDatabase, remedy
+from bridge.journals.postgres.wal.slot import WalDatabase, remedy
 
 __all__ = ["TableWatch", "Tables", "partitions_entry", "tables_of"]
 
@@ -69,20 +69,15 @@ class TableWatch:
         self._display_name = database.table.display_name
         self._database = database
         self._checked: str | None = None
-        parts = {name: sql.SQL(database.statement(name)) for name in ("tables", "look")}
-        self._statement = database.statement("tables_and_slot", **parts).encode()
 
-    def check(self, *, moves: bool = True) -> SlotStatus | None:
-        """Check the tables if the log has moved; return the slot's state, unless this changed it.
+    def check(self) -> None:
+        """Check the tables, and record any rows that they have hidden.
 
         Raises:
             SetupError: the table is gone, or a column that is read is generated.
             OperatorError: a member is unlogged.
         """
-        if not moves:
-            return None
-        [row] = self._database.conn.execute(self._statement, prepare=True)
-        tables = Tables(*row[: len(Tables._fields)])
+        tables = tables_of(self._database)
         if not tables.exists:
             what = f"table {self._display_name} does not exist"
             raise SetupError(what, "rename it back", code="journal-unfit")
@@ -91,7 +86,7 @@ class TableWatch:
         if tables.unlogged:
             why = f"{tables.unlogged} was not logged, and needs ALTER TABLE SET LOGGED"
             self._note("lost", why)
-            hint = remedy(SlotStatus(*row[len(tables) :]), tables.unlogged)
+            hint = remedy(self._database.slot_status(), tables.unlogged)
             raise OperatorError(f"journal {self._display_name}: {why}", hint, code="log-lost")
         if tables.unpublished:
             self._note("lost", f"its child table {tables.unpublished} is not in its publication")
@@ -99,14 +94,6 @@ class TableWatch:
             self._check_partitions()
             report_undone_changes(self._database)
             self._checked = tables.version
-        else:
-            return SlotStatus(*row[len(tables) :])
-        return None
-
-    def has_changed(self) -> bool:
-        """Ask cheaply whether the tables differ from those of the last `check`."""
-        statement = self._database.statement("version_of_tables").encode()
-        return self._database.conn.execute(statement, prepare=True).fetchone() != (self._checked,)
 
     def _check_partitions(self) -> None:
         """Rows that a table held when it was attached were never inserted into the journal."""

@@ -24,9 +24,7 @@ from bridge.journals.ports.start import StartRecord
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, is_pooled
 from bridge.journals.postgres.db.home import located
-from bridge.journals.postgres.db.statements import compose
-from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
-from bridge.journals.postgres.db.table_expressions import journal_source, with_parameters
+from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup import plan_and_apply as install
 from bridge.journals.postgres.setup.install_step import Names
@@ -36,6 +34,7 @@ from bridge.journals.postgres.wal.publication.member_watch import accept_members
 from bridge.journals.postgres.wal.publication.table_watch import tables_of
 from bridge.journals.postgres.wal.publication.unlisted_tables import check_unlisted
 from bridge.journals.postgres.wal.setup.checks import check_publisher, check_server
+from bridge.journals.postgres.wal.setup.listing import listing_of
 from bridge.journals.postgres.wal.setup.risks import wal_risks
 from bridge.journals.postgres.wal.setup.slot_creation import (
     create_publication,
@@ -47,8 +46,6 @@ from bridge.journals.postgres.wal.setup.slot_creation import (
     slot_statements,
 )
 from bridge.journals.postgres.wal.slot import WalDatabase, damage
-from bridge.journals.postgres.wal.stream.backlog import pending_rows
-from bridge.journals.postgres.wal.stream.conversion import LoggedKey
 from bridge.journals.shared.messages import holds_events, warn_of_risks
 
 __all__ = ["WalInstaller"]
@@ -64,7 +61,7 @@ class WalInstaller(PostgresInstaller):
             if _is_intact(database):
                 slot = failover_statements(database)
             else:
-                slot = slot_statements(database)
+                slot = slot_statements(database, self._url)
             return (*base, *_tables(database, relay_role), *slot)
 
     def install(self, relay_role: str | None) -> None:
@@ -137,10 +134,7 @@ class WalInstaller(PostgresInstaller):
                 return 0
             retained = WalPosition(database.slot_status().confirmed or 0)
             start = max(position, retained) if isinstance(position, WalPosition) else retained
-            blocks = pending_rows(self._url, "bridge install", self._table, start)
-            if self._table.is_outbox_from_log:  # no row can be found by its number
-                return sum(map(len, blocks))
-            return sum(_deleted(database.conn, self._table, keys) for keys in blocks if keys)
+            return listing_of(database, self._url).count_only_in_log(start)
 
     def renew_backfill(self) -> None:
         """List the table again if the slot has advanced, and keep the witnesses."""
@@ -151,11 +145,7 @@ class WalInstaller(PostgresInstaller):
 
     def deleted_from_backfill(self, after: int) -> int:
         with self._with_slot() as database:
-            conn, table = database.conn, self._table
-            is_listed = table.is_outbox_from_log and catalog.relation(
-                conn, table.home, BEFORE_TABLE
-            )
-            return database.count_deleted(after) if is_listed else 0
+            return listing_of(database, self._url).count_deleted(after)
 
     def log_gap(self, position: Position | None) -> str | None:
         with self._with_slot() as database:
@@ -177,7 +167,7 @@ class WalInstaller(PostgresInstaller):
 
     def start_record(self) -> StartRecord:
         with self._with_slot() as database:
-            state = _state_of(database)
+            state = database.state()
             slot, now = database.recorded_slot(), database.slot_status()
         record = log_start_record(state, state.get(LOG_GAP_KEY))
         has_backfill = slot is not None and (now.confirmed or 0) <= slot.began
@@ -217,14 +207,10 @@ def _record_gap(database: WalDatabase) -> None:
     slot, now = database.recorded_slot(), database.slot_status()
     if slot is not None and not now.is_sealed and (why := damage(slot, now)):
         warn_of_gap(database.table.display_name, why)
-        state = _state_of(database)
+        state = database.state()
         if not state.get(LOG_GAP_KEY):
             database.write_state(UNREAD_KEY, unread_flag(state))
         database.write_state(LOG_GAP_KEY, why)
-
-
-def _state_of(database: WalDatabase) -> dict[str, str]:
-    return dict(database.execute("all_noted").fetchall())
 
 
 def _tables(database: WalDatabase, relay_role: str | None) -> tuple[str, ...]:
@@ -239,13 +225,6 @@ def _require_no_events(conn: Connection[TupleRow], table: JournalTable) -> None:
     exists = table.layout.is_own and catalog.relation(conn, table.schema, table.table)
     if exists and Names(table).query(conn, "has_rows").fetchone() == (True,):
         raise holds_events(table.display_name)
-
-
-def _deleted(conn: Connection[TupleRow], table: JournalTable, keys: Sequence[LoggedKey]) -> int:
-    statement = compose("state", "deleted_among", journal=with_parameters(journal_source(table)))
-    params = [[key.persistence_id for key in keys], [key.sequence_nr for key in keys]]
-    [(count,)] = conn.execute(statement.encode(), params).fetchall()
-    return int(count)
 
 
 def _is_intact(database: WalDatabase) -> bool:

@@ -7,7 +7,6 @@ it will stream. The events in that snapshot are recorded in `bridge_before`.
 import time
 from contextlib import closing, suppress
 from dataclasses import replace
-from functools import partial
 
 import psycopg
 from psycopg import Rollback, sql
@@ -15,24 +14,18 @@ from psycopg import Rollback, sql
 from bridge.core.model.positions import WalPosition
 from bridge.errors import SetupError
 from bridge.journals.log.gap import LOG_GAP_KEY
-from bridge.journals.log.numbering import NUMBERING_KEY, Numbering, digested_columns
-from bridge.journals.log.old_rows import MAX_SUMMED_ROWS, OLD_ROWS_KEY, OldRows, plan_listing
-from bridge.journals.ports.outbox_table import MARKS_KEY
+from bridge.journals.log.numbering import NUMBERING_KEY, Numbering
 from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import lsn, lsn_text
-from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.wal.publication.table_watch import partitions_entry
 from bridge.journals.postgres.wal.publication.undone_changes import VERSIONS_KEY, versions_entry
-from bridge.journals.postgres.wal.publication.unlisted_tables import record_unlisted
+from bridge.journals.postgres.wal.setup.listing import NumberListing, listing_of
 from bridge.journals.postgres.wal.setup.message_seal import lockout_statement
 from bridge.journals.postgres.wal.setup.seal_record import seal_record
 from bridge.journals.postgres.wal.slot import PUBLICATION_KEY, Slot, WalDatabase, require_slot
-from bridge.journals.postgres.wal.stream.backlog import pending_digests, pending_rows
 from bridge.journals.postgres.wal.stream.connection import NoPublicationError
 from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError
-from bridge.journals.shared.poller_note import parse_note, sent_up_to
-from bridge.logs import get_logger
 
 __all__ = [
     "OVERTAKEN_KEY",
@@ -45,8 +38,6 @@ __all__ = [
     "removal_statements",
     "slot_statements",
 ]
-
-_log = get_logger("bridge.journals")
 
 OPEN_TRANSACTION_TIMEOUT_S = 60
 """How long slot creation waits for each open transaction."""
@@ -63,15 +54,12 @@ OVERTAKEN_KEY = "overtaken_before"
 """In `bridge_state`: the backfill may be newer than events that were committed before this LSN."""
 
 
-def slot_statements(database: WalDatabase) -> tuple[str, ...]:
+def slot_statements(database: WalDatabase, url: str) -> tuple[str, ...]:
     """Return the statements that `create_publication` and `create_slot` execute."""
     creation = _creation(database)
     drops = () if creation == _KEEP else _DROP
     first = tuple(map(database.statement, (*_PUBLICATION, *drops, creation, "forget_before")))
-    if not database.table.is_outbox_from_log:
-        return (*first, database.statement("note_before"))
-    rows = sql.SQL(database.statement("backfill_rows", floor=sql.SQL("$2")))
-    return (*first, database.statement("number_before", base=sql.SQL("$1"), rows=rows))
+    return (*first, listing_of(database, url).statement())
 
 
 def removal_statements(database: WalDatabase) -> tuple[str, ...]:
@@ -125,7 +113,7 @@ def create_slot(database: WalDatabase, url: str, start: str) -> Slot:
             raise SetupError("PostgreSQL created no replication slot", "try again")
         _, consistent_point, snapshot, *_ = created
         try:
-            numbering = _note_before(database, snapshot, start)
+            numbering = _note_before(database, url, snapshot, start)
             walsender.close()  # frees a temporary slot
             listed_at = lsn(consistent_point)
             began = resume_slot(database, url, listed_at) if creation == _KEEP else listed_at
@@ -171,9 +159,9 @@ def relist_rows(database: WalDatabase, url: str, start: str, used: int, *, is_st
     database.execute("begin_as_of")
     for statement in ("unfiltered", "forget_backfill"):
         database.execute(statement)
-    numbering = _number_before(database, start)
-    for keys in pending_digests(url, database.table, WalPosition(confirmed)):
-        database.execute("forget_logged", keys=sql.Literal(keys))
+    listing = NumberListing(database, url)
+    numbering = listing.write(start)
+    listing.unlist_logged(WalPosition(confirmed))
     database.write_state("slot", replace(slot, began=confirmed).text)
     database.write_state(NUMBERING_KEY, numbering.text)
     database.conn.execute("COMMIT")
@@ -201,15 +189,13 @@ def _creation(database: WalDatabase) -> str:
     return "create_failover_slot" if has_failover else "create_slot"
 
 
-def _note_before(database: WalDatabase, snapshot: str, start: str) -> Numbering | None:
+def _note_before(database: WalDatabase, url: str, snapshot: str, start: str) -> Numbering | None:
     database.execute("begin_as_of")
     database.execute("as_of", snapshot=sql.Literal(snapshot))
     _await_commits(database)
     database.execute("unfiltered")
     _forget_before(database)
-    numbering = _number_before(database, start) if database.table.is_outbox_from_log else None
-    if numbering is None:
-        database.execute("note_before")
+    numbering = listing_of(database, url).write(start)
     database.conn.execute("COMMIT")
     return numbering
 
@@ -227,44 +213,6 @@ def _forget_before(database: WalDatabase) -> None:
     last = sql.Literal(min(sealed.last_numbers.values()))
     database.execute("backfill_to_receipts", last=last, stored=stored_source(database.table))
     database.execute("forget_backfill")
-
-
-def _number_before(database: WalDatabase, start: str) -> Numbering:
-    """Number the backfill. With ``start: now``, it is what may be newer than the first slot."""
-    [(base,)] = database.execute("clock_us")
-    listing = plan_listing(
-        start,
-        database.numbering(),
-        OldRows.parse(database.read_state(OLD_ROWS_KEY)),
-        partial(_highest, database),
-        partial(_summed, database),
-    )
-    database.write_state(OLD_ROWS_KEY, listing.old.text)
-    if listing.is_empty:
-        return Numbering(start, base, listing.floor)
-    if database.table.is_pattern:
-        record_unlisted(database)
-    newest = sent_up_to(parse_note(database.read_state(MARKS_KEY)), database.table.layout)
-    stored = stored_source(database.table, "xmin", "cmin", sent_up_to=listing.marked_above(newest))
-    floor = sql.Literal(listing.above)
-    rows = sql.SQL(database.statement("backfill_rows", stored=stored, floor=floor))
-    count = database.execute("number_before", base=sql.Literal(base), rows=rows).rowcount
-    without_order = compose("state", "without_order", journal=rows)
-    if count > 1 and database.conn.execute(without_order.encode()).rowcount:
-        _log.warning("backfill_order_unknown", table=database.table.display_name)
-    listed_by = digested_columns(database.table.layout) if count else None
-    return Numbering(start, base + count, listing.floor, listed_by)
-
-
-def _highest(database: WalDatabase) -> int | None:
-    [(highest,)] = database.execute("floor")
-    return None if highest is None else int(highest)
-
-
-def _summed(database: WalDatabase, floor: int) -> tuple[int, int]:
-    bounds = {"floor": sql.Literal(floor), "limit": sql.Literal(MAX_SUMMED_ROWS)}
-    [(count, total)] = database.execute("sum_old_rows", **bounds)
-    return int(count), int(total)
 
 
 def _await_commits(database: WalDatabase) -> None:
@@ -292,19 +240,11 @@ def resume_slot(database: WalDatabase, url: str, listed_at: int) -> int:
 
     The table cannot replace events whose rows were deleted. If the slot has any, it is read again.
     """
-    start, table = WalPosition(database.slot_status().confirmed or 0), database.table
-    deleted = 0
+    start = WalPosition(database.slot_status().confirmed or 0)
     # WAL that cannot be decoded is skipped only as a part of a gap that is reported.
     skipped = (NoPublicationError, UnfitRowsError) if database.read_state(LOG_GAP_KEY) else ()
     with suppress(*skipped), database.conn.transaction():
-        if table.is_outbox_from_log:
-            for keys in pending_digests(url, table, start, listed_at):
-                listed = database.execute("forget_logged", keys=sql.Literal(keys)).rowcount
-                deleted += len(keys) - listed
-        else:
-            for rows in pending_rows(url, "bridge install", table, start, listed_at):
-                deleted += sum(not row.is_backfill for row in rows)
-        if not deleted:
+        if not listing_of(database, url).unlist_logged(start, listed_at):
             raise Rollback
         return start.lsn
     for name in ("free_slot", "advance"):
