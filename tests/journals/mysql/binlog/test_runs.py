@@ -98,10 +98,12 @@ class _Application:
 
     def _savepoint(self) -> None:
         self._run("BEGIN")
-        self._insert()
-        self._run("SAVEPOINT s", "CREATE TEMPORARY TABLE IF NOT EXISTS scratch (n INT)")
-        self._insert(is_event=False)
-        self._run("ROLLBACK TO s", "COMMIT")
+        self._insert(30, size=1_000)  # in several row events
+        self._run("SAVEPOINT s", f"CREATE TEMPORARY TABLE scratch{next(self._numbers)} (n INT)")
+        self._insert(30, is_event=False, size=1_000)
+        self._run("ROLLBACK TO s")
+        self._insert(30, size=1_000)
+        self._run("COMMIT")
 
     def _xa(self) -> None:
         commits = self._draw.random() < 0.5
@@ -160,6 +162,7 @@ def _pages(reading, restart_every=0):
         (1, WIDE, 262_144, 0),
         (2, PageLimits(7, 1_000_000, _SMALL_EVENTS), 20_000, 25),
         (3, PageLimits(1_000, 9_000), 1_500, 0),
+        (4, PageLimits(1_000, 9_000), 30_000, 0),
     ],
 )
 def test_runs_give_the_pages_of_single_transactions(
@@ -177,6 +180,7 @@ def test_runs_give_the_pages_of_single_transactions(
     assert [row.persistence_id for rows, _, _ in pages for row in rows] == application.keys
     assert sum(in_runs) > 0
     monkeypatch.setattr(RunReader, "read", lambda *_: None)
+    monkeypatch.setattr(RunReader, "more_inserts", lambda *_: None)
     twin.restart()
     assert _pages(twin) == pages
 

@@ -57,11 +57,13 @@ class InsertEntry:
 
     Attributes:
         effect: of a statement in text form; it decides whether `unreadable` applies.
+        events: how many of the log's events it stands for.
     """
 
     rows: LoggedRows | None = None
     unreadable: UnreadableError | None = None
     effect: SideEffect | None = None
+    events: int = 1
 
 
 @dataclass(slots=True)
@@ -107,6 +109,9 @@ class Interpreter:
         side_effect: takes a statement and its session's database, and returns how it may have
             inserted into the table. Without it, none is unreadable.
         replaced: without it, no update is an event.
+
+    Attributes:
+        descriptions: the table's maps from after its name, by table id, within one binlog file.
     """
 
     def __init__(
@@ -124,7 +129,7 @@ class Interpreter:
         self._standalone = True  # no commit event follows
         self._xa_id = ""
         self._names = logged_name(table)
-        self._descriptions: dict[bytes, bytes] = {}  # by table id, within one binlog file
+        self.descriptions: dict[bytes, bytes] = {}
 
     def entry(self, event: BinlogEvent, *, with_rows: bool = True) -> Entry | None:
         """Return an event's effect on the table, if it has one.
@@ -148,7 +153,7 @@ class Interpreter:
         if kind == kinds.TABLE_MAP:
             self._map(event)
         elif kind == kinds.ROTATE:  # a server that was restarted gives tables other ids
-            self._descriptions.clear()
+            self.descriptions.clear()
         elif kind not in _HARMLESS:
             return self._unknown(event)
         return None
@@ -157,12 +162,12 @@ class Interpreter:
         table_id = event.body.read(event.post_header)[:6]
         rest = event.body.read(event.end - event.body.tell())
         if rest.startswith(self._names):
-            self._descriptions[table_id] = rest[len(self._names) :]
+            self.descriptions[table_id] = rest[len(self._names) :]
         else:
-            self._descriptions.pop(table_id, None)
+            self.descriptions.pop(table_id, None)
 
     def _inserts(self, event: BinlogEvent, *, with_rows: bool) -> InsertEntry | None:
-        description = self._descriptions.get(event.body.read(6))
+        description = self.descriptions.get(event.body.read(6))
         if description is None:
             return None
         return self._decoded(event, description, with_rows=with_rows)
@@ -177,7 +182,7 @@ class Interpreter:
 
     def _updates(self, event: BinlogEvent, *, with_rows: bool) -> InsertEntry | None:
         """Return an entry for each update of the table, so that all streams count the same."""
-        description = self._descriptions.get(event.body.read(6))
+        description = self.descriptions.get(event.body.read(6))
         if description is None:
             return None
         insert = self._replaced.as_insert(event, description) if self._replaced else None

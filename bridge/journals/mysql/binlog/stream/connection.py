@@ -26,7 +26,7 @@ from bridge.errors import BridgeError, UnavailableError
 from bridge.journals.log.silence import LogSilence, is_readable
 from bridge.journals.mysql.binlog.events.wire import BinlogEventReader
 from bridge.journals.mysql.binlog.gtid_range import GoneError
-from bridge.journals.mysql.binlog.stream.changes import BeginEntry, Entry, Interpreter
+from bridge.journals.mysql.binlog.stream.changes import BeginEntry, Entry, InsertEntry, Interpreter
 from bridge.journals.mysql.binlog.stream.committed_rows import Step
 from bridge.journals.mysql.binlog.stream.runs import RunReader
 from bridge.journals.mysql.db.session import MysqlSession, connect_options
@@ -115,6 +115,13 @@ class BinlogStream:
         except pymysql.Error as e:
             raise self._error(e) from None
         return entry
+
+    def next_after(self, entry: Entry | None, *, with_rows: bool = True) -> Entry:
+        """Do as `next`. After an entry with rows, the next may stand for many inserts."""
+        if self._runs and with_rows and isinstance(entry, InsertEntry) and entry.rows:
+            more = self._runs.more_inserts(self._events, self._interpreter.descriptions)
+            return more or self.next()
+        return self.next(with_rows=with_rows)
 
     def put_back(self, entry: Entry) -> None:
         """Make `next` return this entry again."""

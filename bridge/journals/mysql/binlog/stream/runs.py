@@ -6,11 +6,12 @@ object for each event would cost many times more than publishing the row.
 An ordinary transaction has the next GTID, changes only rows, and is committed. It may insert into
 the table, with the columns that the decoder has already accepted. A run ends before anything else,
 and before a transaction that has not arrived whole. `Interpreter` reads that one, event by event.
+Even there, the many row events of one large INSERT are decoded together.
 """
 
 import struct
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from io import BytesIO
 
@@ -21,6 +22,7 @@ from bridge.journals.mysql.binlog.events.gtid_event import Origin, gtid_fields, 
 from bridge.journals.mysql.binlog.events.rows import MALFORMED, RowDecoder
 from bridge.journals.mysql.binlog.events.table_map import logged_name
 from bridge.journals.mysql.binlog.events.wire import QUERY_HEADER, BinlogEventReader, packed_integer
+from bridge.journals.mysql.binlog.stream.changes import InsertEntry
 from bridge.journals.mysql.binlog.stream.committed_rows import CommittedRows, Step
 
 __all__ = ["RunReader"]
@@ -88,6 +90,39 @@ class RunReader:
         events.input.at = run.end
         return Step(rows or None, BinlogPosition(taken.having(run.first, count)))
 
+    def more_inserts(
+        self, events: BinlogEventReader, descriptions: Mapping[bytes, bytes]
+    ) -> InsertEntry | None:
+        """Pass the inserts that have arrived next, if they have the columns of the previous one.
+
+        Args:
+            descriptions: see `Interpreter`.
+        """
+        described = self._decoder.described
+        if described is None or not events.is_between_packets:
+            return None
+        data, at, inserts = events.input.data, events.input.at, []
+        _, bitmap = self._accepted()
+        while (body := at + _HEADERS.size) <= len(data):
+            frame, status, _, kind, _ = _HEADERS.unpack_from(data, at)
+            after = at + _FRAME_BYTES + (frame & _FRAME_SIZE)
+            description = descriptions.get(data[body : body + _TABLE_ID_BYTES])
+            if status or after > len(data) or description != described.description:
+                break
+            rows = _inserted(data, kind, body, after - events.checksum_bytes, bitmap)
+            if rows is None or len(rows) > self._decoder.small_bytes:
+                break
+            inserts.append(rows)
+            at = after
+        if not inserts:
+            return None
+        try:
+            logged, _ = self._decoder.rows_together(inserts)
+        except MALFORMED:
+            return None
+        events.input.at = at
+        return InsertEntry(logged, events=len(inserts))
+
     def _rows(self, run: _Run, preceding: Sequence[str]) -> CommittedRows:
         logged, insert_of_row = self._decoder.rows_together(run.inserts)
         owners = [run.owners[insert] for insert in insert_of_row]
@@ -134,14 +169,10 @@ class RunReader:
             elif kind in _ROW_CHANGES:
                 if data[body : body + _TABLE_ID_BYTES] != table_id:
                     continue
-                columns = body + _AFTER_TABLE_ID
-                if kind in kinds.WITH_EXTRA_DATA:  # its length includes these two bytes
-                    columns += data[columns] + 256 * data[columns + 1]
-                rows = columns + len(bitmap)
-                is_small = end - rows <= small_bytes
-                if not (kind in _PLAIN_INSERTS and is_small and data[columns:rows] == bitmap):
+                rows = _inserted(data, kind, body, end, bitmap)
+                if rows is None or len(rows) > small_bytes:
                     break
-                run.inserts.append(data[rows:end])
+                run.inserts.append(rows)
                 run.owners.append(len(run.committed_ms))
             elif kind == kinds.XID:
                 run.committed_ms.append(committed_ms)
@@ -166,3 +197,14 @@ class RunReader:
         packed_integer(description)
         count = described.description[: description.tell()]
         return self._name + described.description, count + described.present
+
+
+def _inserted(data: bytes, kind: int, body: int, end: int, bitmap: bytes) -> bytes | None:
+    """Return the rows of an event; None unless it is an uncompressed insert of these columns."""
+    if kind not in _PLAIN_INSERTS:
+        return None
+    columns = body + _AFTER_TABLE_ID
+    if kind in kinds.WITH_EXTRA_DATA:  # its length includes these two bytes
+        columns += data[columns] + 256 * data[columns + 1]
+    rows = columns + len(bitmap)
+    return data[rows:end] if data[columns:rows] == bitmap else None

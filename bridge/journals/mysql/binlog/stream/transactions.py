@@ -32,6 +32,7 @@ from bridge.journals.mysql.binlog.gtid_range import GoneError, end_now, oldest_r
 from bridge.journals.mysql.binlog.stream.changes import (
     BeginEntry,
     EndEntry,
+    Entry,
     InsertEntry,
     Interpreter,
     RollbackEntry,
@@ -277,11 +278,12 @@ class Transactions:
 
     def _read_to_end(self, stream: BinlogStream, outcome: _Outcome) -> None:
         savepoints: dict[str, int] = {}
+        entry: Entry | None = None
         while True:
-            entry = stream.next(with_rows=outcome.held is not None)
+            entry = stream.next_after(entry, with_rows=outcome.held is not None)
             if isinstance(entry, InsertEntry):
                 sizes = entry.rows.sizes if entry.rows else [0]
-                outcome.inserts += 1
+                outcome.inserts += entry.events
                 outcome.size += sum(sizes) + _ROW_OVERHEAD * len(sizes)
                 if outcome.size > self._limits.max_bytes:
                     outcome.held = None
@@ -303,8 +305,10 @@ class Transactions:
         self, inserts: Iterable[InsertEntry], undone: IdRanges, after: GtidState
     ) -> Iterator[LoggedRows]:
         """Yield the rows that were not rolled back, of the transaction that ends at `after`."""
-        for at, entry in enumerate(inserts):
-            if undone.ranges and at in undone:
+        last = -1
+        for entry in inserts:
+            last += entry.events
+            if last in undone:  # no savepoint is among the events of one entry
                 continue
             error, effect = entry.unreadable, entry.effect
             if entry.rows:
@@ -353,8 +357,8 @@ def _committed(
 
 def _inserts(stream: BinlogStream) -> Iterator[InsertEntry]:
     """Yield the row events of the next transaction, which is known to have an end."""
-    while not isinstance(stream.next(), BeginEntry):
+    while not isinstance(entry := stream.next(), BeginEntry):
         pass
-    while not isinstance(entry := stream.next(), EndEntry):
+    while not isinstance(entry := stream.next_after(entry), EndEntry):
         if isinstance(entry, InsertEntry):
             yield entry
