@@ -270,10 +270,10 @@ def _tag_list(found: object) -> _Tags:
     return tuple(dict.fromkeys(tag for tag in tags if tag))
 
 
-def metadata_parser(layout: Layout) -> Callable[[str], _Metadata]:
-    """Return the parser of a raw row's metadata."""
+def metadata_parser(layout: Layout, *, column_alone: bool = False) -> Callable[[str], _Metadata]:
+    """Return the parser of a raw row's metadata, or of the metadata column without the headers."""
     parse = _own_metadata if layout.is_own else _foreign_metadata
-    if layout.carried and layout.metadata:
+    if layout.carried and layout.metadata and not column_alone:
         parse = _headers_and_metadata
     one_member: Callable[[str], Any] = _ONE_PLAIN_MEMBER.fullmatch
     # An event id or a trace context is usually all there is; matching it is faster than parsing.

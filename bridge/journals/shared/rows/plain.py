@@ -15,7 +15,7 @@ from itertools import filterfalse, repeat
 from operator import add
 from typing import Any, NamedTuple
 
-from bridge.core.model.columns import Metadata, MetadataColumns, Rows, SortKeys
+from bridge.core.model.columns import Metadata, MetadataColumns, Rows, SortKeys, metadata_names
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, EventLimits
 from bridge.core.model.positions import SortKey
 from bridge.journals.shared.rows.mapper import BAD_VALUE, manifest, metadata_parser, tag_parser
@@ -148,7 +148,8 @@ class PlainRows:
     def __init__(self, layout: Layout, limits: EventLimits) -> None:
         self._layout = layout
         self._limits = limits
-        self._parse_tags, self._parse_metadata = tag_parser(layout), metadata_parser(layout)
+        self._parse_tags = tag_parser(layout)
+        self._parse_metadata = metadata_parser(layout, column_alone=True)
         tags = layout.tags
         prefixes = tags.prefixes if isinstance(tags, TagColumn) else ()
         own = (layout.tag_column, layout.event_type, layout.content_type_column, layout.metadata)
@@ -223,11 +224,17 @@ class PlainRows:
 
     def _metadata(self, page: _Page) -> Sequence[Metadata]:
         """Return the headers, sorted by name and without empty ones."""
-        layout = self._layout
-        if layout.metadata and self._carried:
-            raise _NotPlainError
-        if layout.metadata:
-            return page.parsed(layout.metadata, _PRINTED_AS_CAST, self._parse_metadata)
+        carried = self._carried_headers(page)
+        if (name := self._layout.metadata) is None:
+            return carried
+        stored = page.parsed(name, _PRINTED_AS_CAST, self._parse_metadata)
+        if not self._carried:
+            return stored
+        if not metadata_names(stored).isdisjoint(self._layout.carried):
+            raise _NotPlainError(name)  # whether an empty column wins differs by database
+        return [tuple(sorted(pairs)) for pairs in map(add, stored, carried, strict=True)]
+
+    def _carried_headers(self, page: _Page) -> Sequence[Metadata]:
         columns = [page.printed(name, _carried_types(as_, name)) for as_, name in self._carried]
         if columns and all(map(all, columns)):
             for values in columns:

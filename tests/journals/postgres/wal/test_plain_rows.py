@@ -66,6 +66,25 @@ _CASES: dict[str, tuple[Layout | None, _Columns]] = {
             "count": ("smallint", ["NULL", "-7"], []),
         },
     ),
+    **{
+        f"headers beside {kind}": (
+            replace(_LAYOUT, headers=("h", "count"), metadata="more"),
+            {
+                **_KEY,
+                "body": ("text", ["''"], []),
+                "tag": ("text", ["'a'"], []),
+                "at": ("timestamp", ["'epoch'"], []),
+                "h": ("text", ["'x'", "NULL", *_TEXTS], []),
+                "count": ("smallint", ["1", "NULL"], []),
+                "more": (
+                    kind,
+                    ["NULL", *_JSON[:3], """'{"z": {"b": 1e2, "a": 1, "a": 2}, "e": ""}'"""],
+                    [*_JSON[3:], """'{"h": "other"}'""", *["'raw:{}{}'"] * (kind == "text")],
+                ),
+            },
+        )
+        for kind in ("jsonb", "json", "text")
+    },
     "bytes": (
         replace(_LAYOUT, binary=True, tags=FixedTags(("a", 'é"')), metadata="more"),
         {
