@@ -10,6 +10,8 @@ _LISTED = 8
 
 def printable(text: str) -> str:
     """Escape every unprintable character: control characters, bidi marks, line breaks."""
+    if text.isprintable():  # `bridge tail` passes whole payloads
+        return text
     return "".join(
         c if c.isprintable() else c.encode("unicode_escape", "surrogatepass").decode() for c in text
     )
