@@ -219,18 +219,18 @@ class History:
     def _pages(self, progress: ProgressCallback) -> Iterator[tuple[Sequence[JournalRow], bool]]:
         """Yield all rows, and whether they are in commit order."""
         self._journal.cursor(0)  # refuses a journal without one
-        keys, reads_log = self._wanted.keys, self._context.journal.is_outbox_from_log
-        if not reads_log and (keys or self._only_published or not self._journal.scan_is_complete()):
+        if self._loader.by_event_id:
+            yield from self._table_pages(progress, with_unmarked=True)
+            return
+        keys = self._wanted.keys
+        if keys or self._only_published or not self._journal.scan_is_complete():
             step = f"listing {self._context.name}"
             self._spool.limit_to(with_progress(self._listed(), progress, step, 0))
-        if reads_log or self._layout.sent or self._counts.unreadable:
-            yield from self._table_pages(
-                progress, with_unmarked=reads_log or self._counts.unreadable > 0
-            )
+        if self._layout.sent or self._counts.unreadable:
+            yield from self._table_pages(progress, with_unmarked=self._counts.unreadable > 0)
         else:
             self._read_kafka(progress, numbers_rows=False)
-        if not reads_log:
-            yield from self._journal.pages(self._spool.unread(), scan=not keys)
+        yield from self._journal.pages(self._spool.unread(), scan=not keys)
 
     def _sort_key(self, *, is_ordered: bool) -> Callable[[JournalRow], int] | None:
         """A handler may read other entities, so a rebuild comes close to the order of the commits.
@@ -316,7 +316,7 @@ class History:
         if not self._has_record(key_of(row), Origin.LOG):
             return False
         # With the trigger, the listing of its copies decides.
-        if not self._context.journal.is_outbox_from_log:
+        if not self._loader.by_event_id:
             return True
         # The log was read from the slowest shard's cursor.
         own = (c for c in cursors if Shard(c.shard, c.shards).owns(row.persistence_id))

@@ -1,12 +1,11 @@
 """Read a whole journal with the relay's own reader."""
 
 import time
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 
 from bridge.admin.context import JournalContext
-from bridge.core.model.cursor import Cursor, furthest_behind
-from bridge.core.model.numbering import last_number
+from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import BackfillPosition, Position
 from bridge.core.model.rows import JournalRow, Page
 from bridge.journals.ports.journal import JournalReader
@@ -14,7 +13,7 @@ from bridge.layouts import reference
 from bridge.logs import get_logger
 from bridge.records.cut_over import ID_HEADER, event_id_digest
 
-__all__ = ["all_pages", "event_id_of", "id_column", "id_header", "rows_from", "slowest_of"]
+__all__ = ["all_pages", "event_id_of", "id_column", "id_header", "rows_from"]
 
 _log = get_logger("bridge.relay")
 
@@ -31,13 +30,6 @@ def rows_from(context: JournalContext, start: Cursor) -> Generator[tuple[Journal
         for page in all_pages(journal, position, lambda: time.sleep(STALL_PAUSE_S)):
             is_backfill = isinstance(page.window, BackfillPosition)
             yield from ((row, is_backfill) for row in page.rows)
-
-
-def slowest_of(context: JournalContext, cursors: Sequence[Cursor]) -> Cursor:
-    """Return the one of at least one cursor after which all unpublished rows lie."""
-    if context.journal.is_outbox_from_log:
-        return min(cursors, key=lambda cursor: last_number(cursor.position))
-    return furthest_behind(cursors) or cursors[0]
 
 
 def all_pages(

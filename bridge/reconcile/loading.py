@@ -5,7 +5,8 @@ from itertools import groupby
 
 from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback, no_progress
-from bridge.core.model.cursor import Cursor
+from bridge.core.model.cursor import Cursor, furthest_behind
+from bridge.core.model.numbering import last_number
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.errors import OperatorError
 from bridge.kafka.consume.ranges import OffsetRanges
@@ -13,7 +14,7 @@ from bridge.layouts import reference
 from bridge.layouts.zones import offset_ms
 from bridge.reconcile.event_facts import event_id_fields
 from bridge.reconcile.index import NO_TOPIC, Index, Origin
-from bridge.reconcile.journal_rows import rows_from, slowest_of
+from bridge.reconcile.journal_rows import rows_from
 from bridge.reconcile.topics import TopicRecord, read_records
 from bridge.records.cut_over import ID_HEADER, CutOver, event_id_digest
 from bridge.records.digest import row_digests, stored_digests
@@ -73,6 +74,7 @@ class IndexLoader:
 
     Attributes:
         id_header: the header in which the relay's records have that id.
+        by_event_id: the database has no number for any row, so only that id ties it to a record.
     """
 
     def __init__(self, context: JournalContext, index: Index, id_name: str | None = None) -> None:
@@ -83,6 +85,7 @@ class IndexLoader:
         self._id_name = header_name(id_name or reference(layout.identity or "").header)
         is_debezium = context.config.records_of(context.name).format == "debezium"
         self.id_header = ID_HEADER if is_debezium else self._id_name
+        self.by_event_id = context.journal.is_outbox_from_log
 
     def content_of(self, row: JournalRow, time_ms: int | None) -> tuple[int, int, int | None, int]:
         """Return the `CONTENT_COLUMNS` of a row that a reader has returned.
@@ -160,7 +163,9 @@ class IndexLoader:
 
     def _slowest_cursor(self) -> Cursor | None:
         cursors = [stored.cursor for stored in self._context.cursors()]
-        return slowest_of(self._context, cursors) if cursors else None
+        if self.by_event_id:
+            return min(cursors, key=lambda cursor: last_number(cursor.position), default=None)
+        return furthest_behind(cursors)
 
     def _logged(self, cursor: Cursor) -> Iterator[tuple[object, ...]]:
         for row, _ in rows_from(self._context, cursor):

@@ -13,7 +13,7 @@ from bridge.admin.context import JournalContext
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import OrderFacts, is_later
 from bridge.core.model.rows import EncodedRowKey
-from bridge.journals.registry import renumbering_of, trigger_numbers_events
+from bridge.journals.registry import renumbering_of
 from bridge.reconcile.index import Origin
 from bridge.reconcile.resend import RowSpool
 from bridge.reconcile.row_order import RowOrder
@@ -74,8 +74,8 @@ def last_rows_in_doubt(
     `bridge init` numbers the rows that it finds, even if no column shows their order. A log's
     numbers do not show which rows those were, so all that a cut-over has noted count.
     """
-    layout, reads_log = context.journal.effective_layout, context.journal.is_outbox_from_log
-    if layout.id or not (reads_log or trigger_numbers_events(context.config, context.name)):
+    layout, reads_log = context.journal.effective_layout, context.journal.capabilities.reads_log
+    if layout.id or layout.sequence_nr:
         return
     order = RowOrder(context)
 

@@ -120,7 +120,6 @@ class TopicDiff:
     ) -> None:
         self._context = context
         self._skips_unknown = if_unknown != "publish"
-        self._by_event_id = context.journal.is_outbox_from_log
         self._row_order = RowOrder(context)
         self.findings = DiffReport(report)
         self.topics = read_topic_state(context, start, cursors)
@@ -135,6 +134,7 @@ class TopicDiff:
         with ExitStack() as on_failure:
             self._index = index = on_failure.enter_context(Index())
             loader = IndexLoader(context, index)
+            self._by_event_id = loader.by_event_id
             self._add_records(loader, has_cursors=bool(cursors))
             self._has_connector = index.has("records", _IS_CONNECTORS)
             entries = RowEntries(

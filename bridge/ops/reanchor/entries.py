@@ -52,10 +52,9 @@ class RowEntries:
         self._trigger = trigger
         self._by_number = by_number
         self._foreign_id = id_column(context) if has_connector else None
-        self._has_ids = context.journal.is_outbox_from_log
         self._is_timed = _rows_with_times(context, trigger)
         self._columns = [*_COLUMNS.split(", "), "by_id_alone"]
-        if self._has_ids:
+        if loader.by_event_id:
             self._columns += ID_COLUMNS.split(", ")
         if has_connector:
             self._columns.append("foreign_id")
@@ -105,7 +104,7 @@ class RowEntries:
             *self._loader.content_of(row, time_ms),
             int(self._by_number or is_matched),
         )
-        if self._has_ids:
+        if self._loader.by_event_id:
             fields += self._loader.event_id_of(row)
         if self._foreign_id is not None:
             fields += (event_id_of(row, self._foreign_id),)

@@ -54,14 +54,15 @@ class Absences:
         index: Index,
         retention: Retention,
         add_later: Callable[[], None],
-        never_expired: Container[EventInTopic] = (),
+        never_expired: Container[EventInTopic],
+        by_event_id: bool,
     ) -> None:
         self.add_later = add_later
         self._context = context
         self._index = index
         self._retention = retention
         self._never_expired = never_expired
-        self._stores_numbers = not context.journal.is_outbox_from_log
+        self._stores_numbers = not by_event_id
         self._numbers_all_entities = context.journal.effective_layout.sequence_nr is None
         self._expired = Counter[PartitionId]()
         self._is_compacted = lru_cache(1)(context.names.is_compacted)

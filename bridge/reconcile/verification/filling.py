@@ -110,6 +110,7 @@ def add_source_rows(
     index: Index,
     report: Report,
     rows: Iterable[SourceEvent],
+    with_ids: bool = False,
     *,
     with_receipts: bool = False,
 ) -> None:
@@ -118,9 +119,8 @@ def add_source_rows(
     A row gets `NO_TOPIC` if its topics are unknown, or if it is parked for having too many or none.
     """
     names, max_tags = context.names, context.config.relay.max_tags
-    has_ids = context.journal.is_outbox_from_log
     columns = f"topic, pid, sequence_nr, state, gone, copies, {CONTENT_COLUMNS}, tags"
-    if has_ids:
+    if with_ids:
         columns += f", rank, {ID_COLUMNS}, id_text, rising_id, receipt"
 
     def entries() -> Iterator[tuple[object, ...]]:
@@ -145,7 +145,7 @@ def add_source_rows(
                 *(row.content or _NO_CONTENT),
                 noted_tags,
             )
-            if has_ids:
+            if with_ids:
                 fields += (
                     rank,
                     *event_id_fields(row.event_id),

@@ -135,7 +135,7 @@ def compare(
     Raises:
         BridgeError: the database or the brokers cannot be read.
     """
-    contents, by_event_id = not report.keys_only, context.journal.is_outbox_from_log
+    contents = not report.keys_only
 
     def add_records(upto: CapturedOffsets, done: CapturedOffsets | None) -> Retention:
         placement = Placement(context, upto.partitions, upto.grown)
@@ -161,6 +161,7 @@ def compare(
 
     with Index() as index:
         loader = IndexLoader(context, index)
+        by_event_id = loader.by_event_id
         add_dead_letters = cache(loader.add_dead_letters)
         retention, done = add_records(captured, None), captured
         captured, source = open_at_capture(context, done, contents=contents)
@@ -171,13 +172,13 @@ def compare(
             rows = selected_rows(source, selection, can_look_up=not by_event_id)
             total = captured.taken // max(selection.buckets, 1)
             rows = with_progress(rows, progress, "reading the journal", total)
-            add_source_rows(context, index, report, rows, with_receipts=with_receipts)
+            add_source_rows(context, index, report, rows, by_event_id, with_receipts=with_receipts)
             if by_event_id:
                 number_rows(index, loader, captured, add_later)
             progress("comparing", 0, 0)
             drop_incomparable_rows(index, report, captured)
 
-            absences = Absences(context, index, retention, add_later, never_expired)
+            absences = Absences(context, index, retention, add_later, never_expired, by_event_id)
             comparison = Comparison(report, index, captured, absences)
             for finding in comparison.findings(None if by_event_id else source):
                 kind, detail = finding.kind, finding.detail
