@@ -35,8 +35,7 @@ def table_risks(config: Config, name: str) -> list[Risk]:
         BridgeError: the database cannot be read.
     """
     journal = config.journals[name]
-    has_installation = journal.is_outbox_from_log or journal.install == "outbox"
-    if not (_is_one_outbox(journal) and has_installation and is_new(config, name)):
+    if not (_is_one_outbox(journal) and is_new(config, name)):
         return []
     database, layout = DatabaseSurvey(journal.connection_url), journal.effective_layout
     if (table := surveyed_table(database, journal)) is None:  # the installer says what it lacks

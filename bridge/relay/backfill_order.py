@@ -112,7 +112,7 @@ def _may_be_unordered(config: Config, name: str) -> bool:
 def _backfill(config: Config, name: str) -> Iterator[Iterator[JournalRow]]:
     limits = config.relay.page_limits
     with closing(open_journal(config, name, limits, writes_checkpoint=False)) as reader:
-        if config.journals[name].is_outbox_from_log:
+        if config.journals[name].capabilities.reads_log:
             yield _listed_rows(reader)
         else:
             with closing(open_health(config, name)) as health:

@@ -45,10 +45,9 @@ def ignored_start(config: Config, name: str, cursor: Cursor) -> IgnoredStart | N
     journal = config.journals[name]
     if journal.start != "beginning" or not journal.capabilities.has_commit_order:
         return None
-    is_outbox_from_log = journal.is_outbox_from_log
     if journal.effective_layout.sequence_nr is None and _record(config, name).left_out_rows:
-        remedy = _FROM_LOG if is_outbox_from_log else _WITH_TRIGGER
-    elif not is_outbox_from_log and skips_events(
+        remedy = _FROM_LOG if journal.capabilities.reads_log else _WITH_TRIGGER
+    elif not journal.is_outbox_from_log and skips_events(
         cursor.origin, history=journal.install is not None
     ):
         remedy = _REANCHOR

@@ -8,6 +8,7 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import RecordFacts, is_same_event
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.journals.registry import trigger_numbers_events
 from bridge.kafka.client.offsets import PartitionId
 from bridge.ops.cut_over.connector.evidence import (
     ConnectorEvidence,
@@ -183,10 +184,7 @@ class ConnectorPlan(CutOverPlan):
         return is_same_event(ours, theirs) is Answer.YES
 
     def _check_installation(self) -> None:
-        journal = self._context.journal
-        has_trigger_numbers = not (
-            journal.effective_layout.sequence_nr or journal.is_outbox_from_log
-        )
+        has_trigger_numbers = trigger_numbers_events(self._context.config, self._context.name)
         with closing(self._context.open_health()) as health:
             self.report.active_slots = health.other_log_readers()
             if has_trigger_numbers and health.copied_by_init() is None:
