@@ -217,4 +217,6 @@ def _resolve(config: Config, name: str) -> tuple[Factories, Target]:
     if backend.factories is not None and journal.ordering != "counter":
         return backend.factories(journal), target
     module = import_module(_FACTORIES_OF_ORDERING.get(journal.ordering) or _FACTORIES[backend.name])
+    if journal.is_outbox_from_log:
+        return module.OUTBOX_FACTORIES, target
     return getattr(module, "FACTORIES", module), target

@@ -25,9 +25,7 @@ def open_source(
     def heads() -> HeadsView:
         return published_heads(context.config, context.name, context.topics)
 
-    # The rows of such a table do not show where the cursor is.
-    at = None if context.journal.is_outbox_from_log else cursor
-    return open_verify_source(context.config, context.name, at, heads, contents=contents)
+    return open_verify_source(context.config, context.name, cursor, heads, contents=contents)
 
 
 def open_current_source[State](

@@ -10,6 +10,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from bridge.config import Journal, load_config
+from bridge.journals.sqlite import factory
 from bridge.kafka.admin.topic_settings import (
     COMPACTED_TOPIC_CONFIG,
     TAG_TOPIC_CONFIG,
@@ -195,6 +196,7 @@ def test_a_limit_on_the_only_copies_is_named(sqlite_stage, monkeypatch):
     stage = sqlite_stage
     monkeypatch.setattr(Journal, "is_outbox_from_log", True)
     monkeypatch.setattr("bridge.config.journal._layout_problems", lambda *_: ())  # it has no log
+    monkeypatch.setattr(factory, "OUTBOX_FACTORIES", factory.FACTORIES, raising=False)
     limits = {"retention.ms": str(_WEEK_MS), "retention.bytes": str(10**9)}
     Administrator(stage.servers).create_topic(f"{stage.app}--orders--dlq", limits)
     named = sorted(one["what"] for one in _warnings(stage))

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, Protocol
 from bridge.journals.log.numbering import NUMBERING_KEY, Numbering, digested_columns
 from bridge.journals.ports.outbox_table import MARKS_KEY
 from bridge.journals.ports.state import JsonStateValue
-from bridge.journals.ports.verify import RowState, SourceEvent, identified_event, source_event
+from bridge.journals.ports.verify import RowState, SourceEvent, source_event
 from bridge.journals.shared.poller_note import parse_note, sent_up_to
 from bridge.journals.shared.verify.digests import RowContent
 from bridge.layouts import Layout
@@ -32,6 +32,8 @@ OLD_ROWS_KEY: Final = "log_old_rows"
 
 MAX_SUMMED_ROWS: Final = 500_000
 """This many rows get no checksum, so that `start: now` stays quick on a table of any size."""
+
+_STATE_IF_NEW = {True: RowState.EXPECTED, False: RowState.BEFORE_START, None: RowState.UNIDENTIFIED}
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,9 +136,11 @@ def aged_event(
     *,
     is_new: bool | None,
 ) -> SourceEvent:
-    """Do as `identified_event`; `is_new` is None if the row has neither an id nor a time."""
-    if is_new is not None:
-        return identified_event(persistence_id, event_id, tags, content, is_new=is_new)
-    event = source_event((persistence_id, 0), tags, RowState.UNIDENTIFIED, content)
+    """Return a row that has no sequence number.
+
+    Args:
+        is_new: it cannot predate the start; None if it has neither an id nor a time.
+    """
+    event = source_event((persistence_id, 0), tags, _STATE_IF_NEW[is_new], content)
     event.event_id = event_id
     return event

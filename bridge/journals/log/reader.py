@@ -77,16 +77,24 @@ class OutboxLog(Protocol):
     def close(self) -> None: ...
 
 
+class _Described(Protocol):
+    @property
+    def layout(self) -> Layout: ...
+
+
 class OutboxReader:
     """A `JournalReader` whose events get their sequence numbers from their order in the log."""
 
-    def __init__[Table](
-        self, log: OutboxLog, target: SqlTarget[Table], layout: Layout, options: ReaderOptions
+    def __init__[Table: _Described](
+        self,
+        new_log: Callable[[SqlTarget[Table], ReaderOptions], OutboxLog],
+        target: SqlTarget[Table],
+        options: ReaderOptions,
     ) -> None:
-        self._log = log
+        self._log = new_log(target, options)
         self._relay = target.relay
         self._start = target.start
-        self._layout = layout
+        self._layout = target.table.layout
         self._is_relay = options.writes_checkpoint
 
     def attach(self, cursor: Cursor | None) -> Attached:

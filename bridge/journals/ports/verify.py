@@ -15,7 +15,6 @@ __all__ = [
     "SourceEvent",
     "SourceRow",
     "VerifySource",
-    "identified_event",
     "source_event",
     "state_by_id",
     "text_of",
@@ -99,21 +98,6 @@ def source_event(
     pid = persistence_id_bytes(key[0])
     event = tuple.__new__(SourceEvent, (pid, key[1], tags or (), state, gone))
     event.content, event.tags_known = content, tags is not None
-    return event
-
-
-def identified_event(
-    persistence_id: str,
-    event_id: str,
-    tags: tuple[str, ...] | None,
-    content: RowContent | None,
-    *,
-    is_new: bool,
-) -> SourceEvent:
-    """Return a row that has no sequence number; `is_new` if it cannot predate the start."""
-    state = RowState.EXPECTED if is_new else RowState.BEFORE_START
-    event = source_event((persistence_id, 0), tags, state, content)
-    event.event_id = event_id
     return event
 
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from bridge.journals.mysql.binlog.journal import open_binlog_journal
+from bridge.journals.mysql.binlog.factory import FACTORIES, OUTBOX_FACTORIES
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.gaps import MysqlDatabase
 from bridge.journals.mysql.polling.journal import open_mysql
@@ -99,7 +99,8 @@ class MysqlSubject(ForeignSubject):
 
     def make_journal(self, limits: PageLimits, start: str) -> JournalReader:
         if self.table.reader is not None:
-            return open_binlog_journal(
+            factories = OUTBOX_FACTORIES if self.table.is_unnumbered else FACTORIES
+            return factories.new_reader(
                 SqlTarget((self.app, NAME), self.url, self.table, start), ReaderOptions(limits)
             )
         return open_mysql(

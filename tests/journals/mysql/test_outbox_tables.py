@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from bridge.config import Journal
-from bridge.journals.mysql.binlog.verify import open_binlog_source
+from bridge.journals.mysql.binlog.factory import FACTORIES, OUTBOX_FACTORIES
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.verify import MysqlSource
 from tests.contracts.journal_subject import APP, NAME, Reading
@@ -50,7 +50,8 @@ def _read(subject, rows, *, as_backfill):
     _insert(subject, () if as_backfill else rows)
     reading = Reading(subject)
     events = reading.poll()
-    source = open_binlog_source if subject.table.reader else MysqlSource
+    factories = OUTBOX_FACTORIES if subject.table.is_unnumbered else FACTORIES
+    source = factories.new_source if subject.table.reader else MysqlSource
     with closing(source(subject.url, subject.table, None, MAX_PAYLOAD)) as table:
         assert sorted(row[0].decode() for row in table.rows()) == sorted(e[0] for e in events)
     reading.journal.close()

@@ -11,7 +11,7 @@ from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.gaps import PostgresGaps
 from bridge.journals.postgres.polling.journal import PostgresJournal
 from bridge.journals.postgres.setup.installer import PostgresInstaller
-from bridge.journals.postgres.wal.journal import open_wal_journal
+from bridge.journals.postgres.wal.factory import FACTORIES, OUTBOX_FACTORIES
 from bridge.journals.postgres.wal.setup.installer import WalInstaller
 from bridge.journals.shared.factories import SqlTarget
 from bridge.migrations.postgres import migrate
@@ -56,7 +56,8 @@ class PostgresSubject(ForeignSubject):
 
     def make_journal(self, limits: PageLimits, start: str) -> JournalReader:
         if self.table.reader is not None:
-            return open_wal_journal(
+            factories = FACTORIES if self.table.layout.sequence_nr else OUTBOX_FACTORIES
+            return factories.new_reader(
                 SqlTarget((self.app, NAME), self.url, self.table, start), ReaderOptions(limits)
             )
         if self.table.by_id:

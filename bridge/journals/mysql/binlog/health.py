@@ -62,7 +62,7 @@ class BinlogHealth(MysqlHealth):
         session, start = self._connected(), self._binlog_position(position)
         if start is not None:
             until, table = end_now(session), self._table
-            if table.is_outbox_from_log:  # without a time column, a row has its commit time
+            if table.is_unnumbered:  # without a time column, a row has its commit time
                 table = replace(table, columns=replace(table.layout, timestamp=None))
             for row in pending_rows(session, self._url, table, start, until):
                 yield row.timestamp_ms

@@ -21,7 +21,7 @@ from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.log.numbering import Numbering
-from bridge.journals.log.reader import LastEventsCheck, OutboxReader
+from bridge.journals.log.reader import LastEventsCheck
 from bridge.journals.log.silence import silence_of
 from bridge.journals.mysql.binlog.events.rows import UnreadableError
 from bridge.journals.mysql.binlog.gaps import below_backfill, last_skipped, overtaken
@@ -56,13 +56,13 @@ from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.findings import refuse
-from bridge.journals.ports.journal import JournalReader, LivePage
+from bridge.journals.ports.journal import LivePage
 from bridge.journals.ports.losses import STATEMENT_KEY
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.restores.witness import Witness, mismatch
 
-__all__ = ["open_binlog_journal"]
+__all__ = ["BinlogJournal", "BinlogOutbox"]
 
 CHECK_PERIOD_S = 2.0
 """Pause between two checks of the server's settings and the table's columns."""
@@ -189,7 +189,7 @@ class _Binlog:
     def _prepare(self, session: MysqlSession) -> _Open:
         began = start_position(session, self._reader)
         numbering = numbering_of(session, self._reader)
-        if began is None or (numbering is not None) != self._table.is_outbox_from_log:
+        if began is None or (numbering is not None) != self._table.is_unnumbered:
             raise SetupError(
                 f"journal {self._table.table}: it has no start position in the binary log",
                 "run `bridge init`",
@@ -224,10 +224,11 @@ class _Binlog:
             raise
 
     def _read_log(self, live: _Open, position: BinlogPosition) -> LivePage:
+        first = position.last_number + 1 if live.numbering else None
         try:
             with self._requesting_start(live.session, position, (GoneError, UnreadableError)):
                 until = end_after(live.session, self._table.table, position.taken)
-                rows, end, reached = live.log.read(position, until, position.last_number + 1)
+                rows, end, reached = live.log.read(position, until, first)
         except UnreadableError as e:
             numbering = numbering_of(live.session, self._reader)
             if numbering is None or position.last_number >= numbering.last:  # else it is replaced
@@ -289,7 +290,7 @@ class _Binlog:
         return self._open
 
 
-class _StoredNumbers(_Binlog):
+class BinlogJournal(_Binlog):
     """Reads an event-sourcing journal; ``start: now`` means when `bridge init` ran."""
 
     def attach(self, cursor: Cursor | None) -> Attached:
@@ -328,7 +329,7 @@ class _StoredNumbers(_Binlog):
         return replace(page, late=below_backfill(live.session, self._table, set(page.late)))
 
 
-class _BinlogOutbox(_Binlog):
+class BinlogOutbox(_Binlog):
     """The `OutboxLog` of a table.
 
     Every `overtaken` event is late: the backfill lists no entities, and its rows may be deleted.
@@ -367,10 +368,3 @@ class _BinlogOutbox(_Binlog):
         page = super()._read_log(live, position)
         logged = partial(logged_originals, self._table.layout, live.log.last_rows)
         return replace(page, originals=partial(self.originals().with_references, logged))
-
-
-def open_binlog_journal(target: SqlTarget[MysqlTable], options: ReaderOptions) -> JournalReader:
-    """Return the reader that fits the table's layout."""
-    if target.table.is_outbox_from_log:
-        return OutboxReader(_BinlogOutbox(target, options), target, target.table.layout, options)
-    return _StoredNumbers(target, options)

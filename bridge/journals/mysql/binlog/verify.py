@@ -26,7 +26,7 @@ from bridge.journals.mysql.polling.verify import BLOCK_ROWS, MysqlSource
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
 from bridge.journals.shared.verify.source import position_and_origin, state_in_backfill
 
-__all__ = ["BinlogSource", "open_binlog_source"]
+__all__ = ["BinlogSource", "open_binlog_outbox_source"]
 
 _Raw = tuple[Any, ...]
 """Persistence id, sequence number, tags, binlog position, time, 0, whether it is backfill, and the
@@ -114,9 +114,8 @@ class _IdentifiedRows(MysqlSource):
             yield row
 
 
-def open_binlog_source(
-    url: str, table: MysqlTable, cursor: Cursor | None, max_payload_bytes: int | None
+def open_binlog_outbox_source(
+    url: str, table: MysqlTable, _cursor: Cursor | None, max_payload_bytes: int | None
 ) -> VerifySource:
-    """Return the verify source that fits the table's layout."""
-    kind = _IdentifiedRows if table.is_outbox_from_log else BinlogSource
-    return kind(url, table, cursor, max_payload_bytes)
+    """Return the source of an outbox table, whose rows do not show where the cursor is."""
+    return _IdentifiedRows(url, table, None, max_payload_bytes)

@@ -76,13 +76,16 @@ class MysqlStatements:
         self._values["app"], self._values["reader"] = table.reader or ("", "")
         of_copy = {"id": self._values["read_id"], "tags": self._values["copied_tags"]}
         of_row = {"id": exact, "tags": "tags"}
-        is_backfill = self.get("backfill", "is_before" if table.reader else "is_backfill")
+        if table.reader is None:
+            is_backfill = self.get("backfill", "is_backfill")
+        else:
+            is_backfill = "TRUE" if table.is_unnumbered else self.get("backfill", "is_before")
         self._values |= {
             "columns": self.get("read", "columns", **of_copy),
             "backfill_columns": self.get("read", "columns", **of_row),
             "content": self.get("read", "content", **of_copy),
             "backfill_content": self.get("read", "content", **of_row),
-            "is_backfill": "TRUE" if table.is_outbox_from_log else is_backfill,
+            "is_backfill": is_backfill,
             "was_purged": self.get("backfill", "was_purged"),
             "backfill_rows": self.get("backfill", "rows"),
         }
@@ -168,7 +171,8 @@ def _sources(
 
     unsent = f"{row.is_event} AND NOT {row.is_sent}" if layout.sent else row.is_event
     journal = select(row.is_event if layout.sequence_nr else "FALSE")
-    key = f"{row.listed_key} COLLATE {collation}" if table.is_outbox_from_log else row.event_key
+    is_listed = layout.identity is not None and not table.has_keys
+    key = f"{row.listed_key} COLLATE {collation}" if is_listed else row.event_key
     own_variant = variant(layout, row)
     variants = {"variant": own_variant, "variant_key": variant_key(key, own_variant)}
     if keyed:

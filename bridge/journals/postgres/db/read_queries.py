@@ -231,9 +231,9 @@ class ReadQueries:
 
 def backfill_condition(table: JournalTable) -> sql.Composable:
     """Return the condition that the row aliased `journal` is from before the installation."""
-    if table.is_outbox_from_log:  # its source has no other rows
-        return sql.SQL("true")
     if table.reader is not None:
+        if table.layout.sequence_nr is None:  # its source has no other rows
+            return sql.SQL("true")
         app, journal = table.reader
         return sql.SQL(load(_FILE)["is_backfill_wal"]).format(
             before=parameter_safe(table.home, BEFORE_TABLE),

@@ -65,15 +65,15 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
     name = _quoted(table.schema, table.table)
     if table.layout.is_own:
         return sql.SQL(_fill("own_source", journal=name, usable_id=usable_id("raw.persistence_id")))
-    if table.reader is not None and table.is_outbox_from_log:
-        app, journal = map(_literal, table.reader)
-        # The list decides, and it can have rows that are marked as sent.
-        source = _stored_rows(table, _LOCATION, lambda _: "")
-        before = _quoted(table.home, BEFORE_TABLE)
-        return sql.SQL(
-            _fill("backfill_source", source=source, before=before, app=app, journal=journal)
-        )
     if table.layout.sequence_nr is None:
+        if table.reader is not None:
+            app, journal = map(_literal, table.reader)
+            # The list decides, and it can have rows that are marked as sent.
+            source = _stored_rows(table, _LOCATION, lambda _: "")
+            before = _quoted(table.home, BEFORE_TABLE)
+            return sql.SQL(
+                _fill("backfill_source", source=source, before=before, app=app, journal=journal)
+            )
         source = stored_source(table).as_string(None)
         key = known_key(table, "unnumbered.event_key")
         return sql.SQL(
@@ -195,7 +195,7 @@ def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
         stand_in=_stand_in(_fill("row_digest", values=content, payload=payload)),
         usable_id=usable_id(stored_id),
     )
-    if table.is_outbox_from_log:  # a row without a key would be left out of the backfill
+    if event_id and table.reader:  # a row without a key would be left out of the backfill
         event_id = f"coalesce({event_id}, '')"
         columns["event_id"] = event_id
         if table.is_pattern:

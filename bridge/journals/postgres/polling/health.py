@@ -1,6 +1,6 @@
 """The health queries of a PostgreSQL journal."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -19,7 +19,6 @@ from bridge.journals.postgres.db.table_expressions import (
     invalid_text,
     journal_source,
     read_source,
-    stored_source,
     with_parameters,
 )
 from bridge.journals.shared.factories import SqlTarget
@@ -40,7 +39,12 @@ class PostgresHealth(SqlHealth[Connection[TupleRow]]):
 
     _state: PostgresState
 
-    def __init__(self, target: SqlTarget[JournalTable]) -> None:
+    def __init__(
+        self,
+        target: SqlTarget[JournalTable],
+        source: Callable[[JournalTable], sql.Composable] = read_source,
+    ) -> None:
+        self._source = source
         self._url = target.url
         self._table = table = target.table
         super().__init__(PostgresState(target.relay, table), has_outbox=table.install == "outbox")
@@ -52,9 +56,7 @@ class PostgresHealth(SqlHealth[Connection[TupleRow]]):
         """Valid within `_session`, which finds the schema of bridge's objects."""
         table = self._table
         return {
-            "table": with_parameters(
-                (stored_source if table.is_outbox_from_log else read_source)(table)
-            ),
+            "table": with_parameters(self._source(table)),
             "journal": with_parameters(journal_source(table)),
             "txid": parameter_safe(table.txid_column),
             "ordering": parameter_safe(table.ordering_column),

@@ -30,10 +30,10 @@ from bridge.drivers import postgres
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
 from bridge.journals.log.numbering import Numbering
-from bridge.journals.log.reader import LastEventsCheck, OutboxReader
+from bridge.journals.log.reader import LastEventsCheck
 from bridge.journals.log.silence import silence_of
 from bridge.journals.ports.backend import ReaderOptions
-from bridge.journals.ports.journal import RECENT_EVENTS, JournalReader, LivePage
+from bridge.journals.ports.journal import RECENT_EVENTS, LivePage
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_rows
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.reader_base import PostgresReader
@@ -64,7 +64,7 @@ from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.restores.witness import mismatch
 
-__all__ = ["open_wal_journal"]
+__all__ = ["WalJournal", "WalOutbox"]
 
 _Conn = Connection[TupleRow]
 
@@ -349,7 +349,7 @@ def _committed_before(
     }
 
 
-class _StoredNumbers(_Wal):
+class WalJournal(_Wal):
     """Reads an event-sourcing journal: its rows have sequence numbers, and stay in the table.
 
     ``start: now`` means the slot's start. If the slot has advanced past the backfill's snapshot, a
@@ -412,7 +412,7 @@ class _StoredNumbers(_Wal):
         return isinstance(cursor.position, BackfillPosition) if cursor else self._start != "now"
 
 
-class _WalOutbox(_Wal):
+class WalOutbox(_Wal):
     """The `OutboxLog` of a table, a pattern of tables, or logical decoding messages."""
 
     _keeps_rows = True
@@ -481,10 +481,3 @@ class _WalOutbox(_Wal):
         if is_last and self._is_relay:
             return replace(page, missing=unlisted_rows(session.database))
         return page
-
-
-def open_wal_journal(target: SqlTarget[JournalTable], options: ReaderOptions) -> JournalReader:
-    """Return the reader that fits the table's layout."""
-    if target.table.is_outbox_from_log:
-        return OutboxReader(_WalOutbox(target, options), target, target.table.layout, options)
-    return _StoredNumbers(target, options)

@@ -323,7 +323,7 @@ def require_slot(conn: Connection[Any], table: JournalTable) -> tuple[WalDatabas
     """Return the reader's slot; raise `SetupError` if none was created."""
     database = WalDatabase(conn, table)
     slot = database.recorded_slot()
-    if slot is None or (database.numbering() is not None) != table.is_outbox_from_log:
+    if slot is None or (database.numbering() is not None) != (table.layout.sequence_nr is None):
         raise SetupError(
             f"journal {table.display_name} has no replication slot yet",
             "run `bridge init`" if slot is None else _OTHER_NUMBERING,

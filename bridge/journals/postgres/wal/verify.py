@@ -21,7 +21,7 @@ from bridge.journals.postgres.wal.stream.backlog import pending_rows
 from bridge.journals.shared.verify.digests import row_content
 from bridge.journals.shared.verify.source import position_and_origin
 
-__all__ = ["PostgresWalSource", "open_wal_source"]
+__all__ = ["PostgresWalSource", "open_wal_outbox_source"]
 
 _FILE = "verify"
 
@@ -101,12 +101,11 @@ class _IdentifiedRows(PostgresSource):
             yield row
 
 
-def open_wal_source(
-    url: str, table: JournalTable, cursor: Cursor | None, max_payload_bytes: int | None
+def open_wal_outbox_source(
+    url: str, table: JournalTable, _cursor: Cursor | None, max_payload_bytes: int | None
 ) -> VerifySource:
-    """Return the verify source that fits the table's layout."""
-    kind = _IdentifiedRows if table.is_outbox_from_log else PostgresWalSource
-    return kind(url, table, cursor, max_payload_bytes)
+    """Return the source of an outbox table, whose rows do not show where the cursor is."""
+    return _IdentifiedRows(url, table, None, max_payload_bytes)
 
 
 def _wal_position(cursor: Cursor | None) -> WalPosition | None:

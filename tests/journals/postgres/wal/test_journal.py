@@ -19,7 +19,7 @@ from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.installer import PostgresInstaller
 from bridge.journals.postgres.wal import slot_guard
-from bridge.journals.postgres.wal.journal import open_wal_journal
+from bridge.journals.postgres.wal.journal import WalJournal
 from bridge.journals.postgres.wal.retention.advancing import WalRetention
 from bridge.journals.postgres.wal.setup import slot_creation as creation
 from bridge.journals.postgres.wal.setup.installer import WalInstaller
@@ -285,7 +285,7 @@ def test_a_reset_reader_on_an_advanced_slot_gets_everything_once(shop: Shop) -> 
     shop.fill("p", 2, 3)
     reading.poll()
     shop.release(reading.cursor)
-    looking = open_wal_journal(
+    looking = WalJournal(
         SqlTarget((APP, NAME), shop.url, TABLE), ReaderOptions(NARROW, writes_checkpoint=False)
     )
     shop.close_later(looking)

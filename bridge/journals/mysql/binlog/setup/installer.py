@@ -20,17 +20,15 @@ from bridge.journals.mysql.binlog.setup.start import PURGED, BinlogStart, KeyedS
 from bridge.journals.mysql.db.catalog import engine_of
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state, write_state
-from bridge.journals.mysql.db.table import STATE_TABLE, MysqlTable
+from bridge.journals.mysql.db.table import STATE_TABLE
 from bridge.journals.mysql.setup.ddl import Ddl
 from bridge.journals.mysql.setup.inspect import check_primary
 from bridge.journals.mysql.setup.installer import MysqlInstaller
 from bridge.journals.ports.findings import refuse
-from bridge.journals.ports.journal import Installer
 from bridge.journals.ports.risks import Risk
 from bridge.journals.ports.start import StartRecord
-from bridge.journals.shared.factories import SqlTarget
 
-__all__ = ["open_binlog_installer"]
+__all__ = ["KeyedInstaller", "OutboxInstaller"]
 
 
 class _BinlogInstaller(MysqlInstaller):
@@ -104,7 +102,7 @@ class _BinlogInstaller(MysqlInstaller):
         return BinlogStart(session, self._url, self._table, ddl.statements).is_available(taken)
 
 
-class _KeyedInstaller(_BinlogInstaller):
+class KeyedInstaller(_BinlogInstaller):
     """For a table with sequence numbers, whose `install` needs no cursor to replace a start."""
 
     def skipped_by_new_cursor(self, position: Position | None) -> int:
@@ -118,7 +116,7 @@ class _KeyedInstaller(_BinlogInstaller):
             return start.count_deleted(position, began, SkippedEntries(began))
 
 
-class _OutboxInstaller(_BinlogInstaller):
+class OutboxInstaller(_BinlogInstaller):
     """For an outbox table, whose start and numbers are kept as long as a cursor can use them."""
 
     def is_start_purged(self) -> bool:
@@ -157,8 +155,3 @@ class _OutboxInstaller(_BinlogInstaller):
                 refuse(check_primary(session))
                 request_start(session, self._relay, PURGED)
                 NumberedStart(session, self._url, self._table, ddl.statements).renew(self._start)
-
-
-def open_binlog_installer(target: SqlTarget[MysqlTable]) -> Installer:
-    """Return the installer that fits the table's layout."""
-    return (_OutboxInstaller if target.table.is_outbox_from_log else _KeyedInstaller)(target)

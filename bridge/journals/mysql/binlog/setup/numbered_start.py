@@ -175,5 +175,5 @@ def start_of(
     session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements
 ) -> NumberedStart | KeyedStart:
     """Return the start that fits the table's layout."""
-    kind = NumberedStart if table.is_outbox_from_log else KeyedStart
+    kind = NumberedStart if table.is_unnumbered else KeyedStart
     return kind(session, url, table, sql)

@@ -84,17 +84,17 @@ class RowEvaluator:
         self._uuids = {name.lower() for name, column in found.items() if column.kind == "uuid"}
         self._packet_bytes = int(session.value("SELECT @@max_allowed_packet"))
 
-    def events(self, blocks: Sequence[CommittedRows], first: int) -> Rows:
+    def events(self, blocks: Sequence[CommittedRows], first: int | None) -> Rows:
         """Return the events among the rows, in their order.
 
         Args:
-            first: the number of the first event; 0 leaves the events without numbers.
+            first: the number of the first event, if the events are numbered here.
 
         Raises:
             OperatorError: a row's values do not fit in a statement.
         """
         parts: list[Sequence[JournalRow]] = []
-        number = first if first and self._table.is_outbox_from_log else None
+        number = first
         for rows in joined_by_form(blocks):
             found = self._converted_here(rows, number) or self._converted_by_server(rows, number)
             parts.append(list(map(_in_doubt, found)) if rows.form.is_update else found)

@@ -33,7 +33,7 @@ class CopiedRows:
         self._make = make
         self._limits = limits
 
-    def events(self, blocks: Sequence[CommittedRows], _first: int) -> Rows:
+    def events(self, blocks: Sequence[CommittedRows], _first: int | None) -> Rows:
         """Return the event of each row; they have their own numbers."""
         return Rows.joined(list(map(self._events, joined_by_form(blocks))))
 

@@ -167,7 +167,7 @@ class BinlogOriginals:
             preceding=[""],
             numbers=[0],
         )
-        return remapped(copy, evaluator.events([committed], 0))
+        return remapped(copy, evaluator.events([committed], None))
 
     def _fetch_referenced(self, copies: Sequence[JournalRow]) -> Sequence[JournalRow]:
         """Replace each copy that has a reference by the event of that row."""

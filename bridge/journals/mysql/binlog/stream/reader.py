@@ -102,7 +102,7 @@ class LogReader:
         transactions: Transactions,
         limits: PageLimits,
         require_logged: Callable[[GtidState], object],
-        events_of: Callable[[Sequence[CommittedRows], int], Rows],
+        events_of: Callable[[Sequence[CommittedRows], int | None], Rows],
     ) -> None:
         self.last_rows: Sequence[CommittedRows] = ()
         self.preceding: list[JournalRow] = []
@@ -142,7 +142,7 @@ class LogReader:
         self._end = None
         return next(step.end.taken for step in steps if not step.end.rows)
 
-    def read(self, position: BinlogPosition, until: GtidState, first: int = 0) -> LogPage:
+    def read(self, position: BinlogPosition, until: GtidState, first: int | None = None) -> LogPage:
         """Return the next page after a position, up to the committed GTID set `until`.
 
         Args:
@@ -226,7 +226,7 @@ class LogReader:
         room = _BLOCK.max_bytes
 
         def keep_keys() -> None:
-            events = self._events_of(blocks, 0)
+            events = self._events_of(blocks, None)
             last.extend(events[-KEPT_EVENTS:])
             passed.extend(map(RowKey, events.persistence_ids, events.sequence_nrs, strict=True))
             blocks.clear()

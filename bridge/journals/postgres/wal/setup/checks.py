@@ -49,7 +49,7 @@ def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
         if database.slot_status().failover is False:
             what = f"{database.slot} is not a failover slot, so no standby can copy it"
             yield warning(what, "run `bridge init`")
-        if table.is_outbox_from_log:
+        if table.layout.sequence_nr is None:
             yield from check_renamed(database)
             yield from check_unlisted(database)
         else:

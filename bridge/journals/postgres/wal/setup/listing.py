@@ -126,5 +126,5 @@ class NumberListing(_Listing):
 
 def listing_of(database: WalDatabase, url: str) -> KeyListing | NumberListing:
     """Return the listing that fits the table's layout."""
-    kind = NumberListing if database.table.is_outbox_from_log else KeyListing
+    kind = KeyListing if database.table.layout.sequence_nr else NumberListing
     return kind(database, url)

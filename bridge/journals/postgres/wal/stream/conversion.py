@@ -83,7 +83,7 @@ class WalRowConverter:
             self._payload_columns.insert(0, layout.binary_payload)
         self._tag_column = reference(layout.tag_column or "").column
         # An event without a sequence number is in the log or in the backfill, never in both.
-        self._is_backfill = sql.SQL("false") if table.is_outbox_from_log else queries.is_backfill
+        self._is_backfill = queries.is_backfill if layout.sequence_nr else sql.SQL("false")
         # An event up to this size is within both limits, so its parts need not be measured.
         self._small_bytes = min(limits.event.payload_bytes, limits.event.metadata_bytes)
         self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
@@ -149,8 +149,8 @@ class WalRowConverter:
             published: leave out rows whose columns no longer fit, in place of raising. A
                 journal of many tables always does, because it parks them.
         """
-        table = self._table
-        uses_own_time = table.layout.timestamp and not table.is_outbox_from_log
+        layout = self._table.layout
+        uses_own_time = layout.timestamp and layout.sequence_nr
         keys = []
         for _, group in groupby(found, attrgetter("types")):
             alike = list(group)
@@ -206,7 +206,7 @@ class WalRowConverter:
         That needs the application's own sequence numbers. A new slot ends this session, so the
         answer cannot change.
         """
-        if self._table.is_outbox_from_log:
+        if self._table.layout.sequence_nr is None:
             return False
         return bool(self._database.execute("has_backfill").fetchall())
 
