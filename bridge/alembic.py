@@ -21,6 +21,7 @@ _TABLES: Final = frozenset(
         "bridge_outbox",
         "bridge_projection_flushed",
         "bridge_purged",
+        "bridge_queue",
         "bridge_state",
         "bridge_tags",
         *ProjectionTables(None).metadata.tables,

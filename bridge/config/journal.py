@@ -16,7 +16,7 @@ from bridge.errors import ConfigError
 from bridge.layouts import FixedTags, Layout, reference
 from bridge.layouts.references import MESSAGE
 
-__all__ = ["Journal", "Watermark", "clean_up_problems", "table_problems"]
+__all__ = ["Journal", "Watermark", "clean_up_problems", "marking_problems", "table_problems"]
 
 
 class Journal(JournalKeys):
@@ -191,6 +191,19 @@ def clean_up_problems(journal: JournalKeys) -> Iterator[str]:
         yield from table_problems(journal)
     if journal.delete_after_ms and journal.effective_layout.timestamp is None:
         yield "needs `columns.timestamp`, which gives a row's age; or set it to 0"
+
+
+def marking_problems(journal: JournalKeys) -> Iterator[str]:
+    """Yield why the journal cannot have its ``mark_sent``."""
+    if not journal.mark_sent:
+        return
+    yield from table_problems(journal)
+    if journal.effective_layout.sent is None:
+        yield "needs `columns.sent`, which names the column of the mark"
+    if journal.delete_after_ms is not None:
+        yield "excludes `delete_after_ms`: a published row is either marked or deleted"
+    if not journal.has_clean_up_queue:
+        yield "needs `ordering: wal` or `binlog`"
 
 
 def table_problems(journal: JournalKeys) -> Iterator[str]:

@@ -113,6 +113,7 @@ class JournalKeys(Section):
         outbox_retention_ms: how long published rows stay in the outbox. -1 keeps them forever.
         delete_after_ms: the age at which published rows are deleted from the application's outbox
             table. None deletes none.
+        mark_sent: set ``columns.sent`` in the published rows, as the former poller did.
         watermark: scan settings for a store without a commit order.
         kept_log_max_bytes: the amount of retained WAL above which `status` and `check` report a
             problem. It stops nothing.
@@ -174,6 +175,7 @@ class JournalKeys(Section):
     # Up to ten years. For longer, use -1.
     outbox_retention_ms: Annotated[WholeNumber, Field(ge=-1, le=315_360_000_000)] = 0
     delete_after_ms: Annotated[WholeNumber, Field(ge=0, le=315_360_000_000)] | None = None
+    mark_sent: bool = False
     watermark: Watermark = Watermark()
     kept_log_max_bytes: LogBytes = 10_737_418_240
     accept_risks: Annotated[tuple[RiskName, ...], Field(strict=False), OneOrMany] = ()
@@ -200,6 +202,16 @@ class JournalKeys(Section):
         """Whether this is the main set-up; see `bridge.layouts.is_outbox_from_log`."""
         layout = layout_of(self.layout, self.columns)
         return is_outbox_from_log(layout, reads_log=self.ordering in ("wal", "binlog"))
+
+    @property
+    def cleans_up(self) -> bool:
+        """Whether the relay deletes or marks the rows that it has published."""
+        return self.delete_after_ms is not None or self.mark_sent
+
+    @property
+    def has_clean_up_queue(self) -> bool:
+        """Whether it finds those rows by a queue. A trigger has recorded their numbers instead."""
+        return self.cleans_up and self.ordering in ("wal", "binlog")
 
     @property
     def replaces_poller(self) -> bool:

@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 from pydantic import Field, PrivateAttr, field_validator, model_validator
 
-from bridge.config.journal import Journal, Watermark, clean_up_problems
+from bridge.config.journal import Journal, Watermark, clean_up_problems, marking_problems
 from bridge.config.problems import KeyPath
 from bridge.config.properties import property_problems
 from bridge.config.records import Records
@@ -224,6 +224,11 @@ class Config(Section):
             (("journals", name, "delete_after_ms"), what)
             for name, journal in self.journals.items()
             for what in clean_up_problems(journal)
+        )
+        refuse(
+            (("journals", name, "mark_sent"), what)
+            for name, journal in self.journals.items()
+            for what in marking_problems(journal)
         )
         return self
 

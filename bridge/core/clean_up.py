@@ -6,14 +6,14 @@ proves the records once every cursor has passed it, unless the event was parked 
 tag filter of that time left it out. For other rows, only a comparison with the topics is proof.
 
 A cursor alone proves nothing: it also passes rows that bypassed the log or the trigger.
-Deleting those would lose their events for good (decision 142).
+Deleting those would lose their events for good (decision 170).
 """
 
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from fnmatch import fnmatchcase
-from functools import lru_cache
+from itertools import chain
 from typing import Any, Final, Literal, NamedTuple, Self
 
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
@@ -34,13 +34,15 @@ KeptBecause = Literal["parked", "filtered", "unproven", "refused", "locked", "to
 
 
 class OldRow(NamedTuple):
-    """A row that is old enough to be deleted.
+    """A row that the clean-up considers.
 
     Attributes:
         location: lets the adapter find the row again, and never a row that has replaced it.
         key: the digest of its event id, persistence id and payload.
         tags: none if they cannot be read.
         numbers: those that the database has recorded for its key.
+        time_ms: 0 if it has none.
+        is_old: False only for a row that was looked up by its event id.
     """
 
     location: tuple[Any, ...]
@@ -51,6 +53,15 @@ class OldRow(NamedTuple):
     is_sent: bool
     numbers: tuple[int, ...]
     has_null_payload: bool = False
+    time_ms: int = 0
+    is_old: bool = True
+
+    def with_numbers(self, numbers: tuple[int, ...]) -> OldRow:
+        """Do the same as `_replace` in a third of its time: each row of a backlog comes here."""
+        return OldRow._make((*self[:_NUMBERS], numbers, *self[_NUMBERS + 1 :]))
+
+
+_NUMBERS: Final = OldRow._fields.index("numbers")
 
 
 class TagFilter(NamedTuple):
@@ -62,15 +73,12 @@ class TagFilter(NamedTuple):
 
     def publishes(self, tags: Sequence[str]) -> bool:
         """Return whether an event with these tags is published, with none of them left out."""
-        return self.everything or _have_topics(self.include, self.exclude, tuple(tags))
 
+        def matches(tag: str, globs: tuple[str, ...]) -> bool:
+            return any(fnmatchcase(tag, glob) for glob in globs)
 
-@lru_cache(maxsize=1_024)  # each row of a backlog asks several times
-def _have_topics(include: tuple[str, ...], exclude: tuple[str, ...], tags: tuple[str, ...]) -> bool:
-    def matches(tag: str, globs: tuple[str, ...]) -> bool:
-        return any(fnmatchcase(tag, glob) for glob in globs)
-
-    return bool(tags) and all(matches(tag, include) and not matches(tag, exclude) for tag in tags)
+        routed = [matches(tag, self.include) and not matches(tag, self.exclude) for tag in tags]
+        return self.everything or (bool(tags) and all(routed))
 
 
 NO_TAGS: Final = TagFilter(include=())
@@ -141,43 +149,55 @@ class DeletionProof:
     verified: Mapping[str, IdRanges] = field(default_factory=dict)
     published_as: Callable[[int], int] = _unchanged
     has_tombstones: bool = False
+    _doubtful: dict[tuple[str, ...], int | None] = field(
+        default_factory=dict, init=False, repr=False, compare=False
+    )
 
     def why_kept(self, row: OldRow) -> KeptBecause | None:
         """Return why a row must stay; None if it may be deleted."""
-        if self._same_entity(row, self.parked):
+        if self.parked and self._same_entity(row, self.parked):
             return "parked"
         if row.is_sent:
             return None
         if self.verified and any(self._is_verified(number, row.tags) for number in row.numbers):
             return None
-        if not all(history.current.publishes(row.tags) for history in self.histories):
+        if (doubtful_until := self._doubtful_until(row.tags)) is None:
             return "filtered"
         # Equal rows share a key, and nothing shows which number is this row's. So all must count.
-        if row.numbers and all(self._was_published(number, row) for number in row.numbers):
-            return None
-        return "unproven"
+        for number in row.numbers:
+            if number <= doubtful_until or not self._was_published(number, row):
+                return "unproven"
+        return None if row.numbers else "unproven"
+
+    def _doubtful_until(self, tags: tuple[str, ...]) -> int | None:
+        """Return the highest number that a filter may have left out; None if one still does.
+
+        Widening a filter does not publish earlier events.
+        """
+        if tags not in self._doubtful:
+            unknown = (history.unknown_until for history in self.histories)
+            periods = (period for history in self.histories for period in history.earlier)
+            left_out = (until for used, until in periods if not used.publishes(tags))
+            is_wanted = all(history.current.publishes(tags) for history in self.histories)
+            self._doubtful[tags] = max(chain(unknown, left_out)) if is_wanted else None
+        return self._doubtful[tags]
 
     def _is_verified(self, number: int, tags: Sequence[str]) -> bool:
         published = self.published_as(number)
         return all(published in self.verified.get(tag, NO_IDS) for tag in tags or ("",))
 
     def _was_published(self, number: int, row: OldRow) -> bool:
-        """Return whether the event that the relay read under this number is in all its topics.
+        """Return whether the event that the relay read under this number was not held back.
 
-        It is not if it was dropped as a repeat, if an operator has discarded it, or if no cursor
-        has passed it. Nor is it if a tag filter of that time left it out: widening the filter later
-        does not publish earlier events.
+        It was if it was dropped as a repeat, if an operator has discarded it, or if no cursor has
+        passed it.
         """
-        discarded = [self.discarded[entity] for entity in self._same_entity(row, self.discarded)]
-        unknown_until = max(history.unknown_until for history in self.histories)
-        if number <= unknown_until or number in self.shared:
-            return False  # its tag filter is unknown, or the relay may have dropped it as a repeat
-        if any(self.published_as(number) in numbers for numbers in discarded):
+        if self.shared and number in self.shared:
             return False
-        if self.passed is not None and number not in self.passed:
-            return False
-        periods = (period for history in self.histories for period in history.earlier)
-        return all(used.publishes(row.tags) for used, until in periods if number <= until)
+        for entity in self._same_entity(row, self.discarded) if self.discarded else ():
+            if self.published_as(number) in self.discarded[entity]:
+                return False
+        return self.passed is None or number in self.passed
 
     @staticmethod
     def _same_entity(row: OldRow, entities: Collection[str]) -> list[str]:
@@ -192,7 +212,7 @@ class CleanUpReport:
     """The clean-up's results. The field names are a stored format, and public in `bridge status`.
 
     Attributes:
-        deleted: the rows that it has deleted since `bridge init`.
+        deleted, marked: the rows that it has deleted, or marked as sent, since `bridge init`.
         kept: the old rows that its last complete round has left, by reason.
         succeeded_at_ms: the end of its last round, in Unix ms.
         error, hint: why it has failed since, or why the database refuses rows.
@@ -203,6 +223,7 @@ class CleanUpReport:
     succeeded_at_ms: int | None = None
     error: str | None = None
     hint: str | None = None
+    marked: int = 0
 
     @classmethod
     def parse(cls, text: str | None) -> Self:

@@ -14,7 +14,7 @@ def is_outbox_from_log(layout: Layout, *, reads_log: bool) -> bool:
     - The relay counts the events in the order of the log, and keeps the count in its cursor.
     - `bridge init` lists the existing rows in `bridge_before`, which gives them their numbers.
     - A row does not show its number. So a record carries the row's event id in a header, by which
-      `verify` and a re-anchor match the two, and the clean-up needs a receipt for each row.
+      `verify` and a re-anchor match the two, and the clean-up needs a queue of the rows.
     - No row can be found by its number, and the application may have deleted it at once. So a
       parked event is copied to the dead-letter topic.
     """

@@ -39,7 +39,6 @@ MESSAGES: Final[Mapping[str, str]] = {
     "events_lost": "The database has lost published events; `events` lists the first of `count`.",
     "reanchoring_done": "The journal is re-anchored; the relays go on.",
     "publisher_chosen": "This client writes the transactions.",
-    "receipts_delayed": "Publishing waits for the clean-up's receipts, usually for a lock.",
     "throttled": "A broker throttles this client.",
     "kafka_insecure": "The connection to Kafka is not fully protected.",
     "topic_setting_dropped": "The cluster refuses a topic setting; its own default applies.",

@@ -289,15 +289,19 @@ class TableRows:
         return {row.tags: row for row in reversed(rows) if self._is_relayed(row)}.values()
 
     def _follows(self, row: _Row, before: _Row) -> bool:
-        """The poller had sent its rows before the relay started."""
-        return row.is_marked != before.is_marked or self._is_later(row, before) is Answer.YES
+        is_after_poller = self._is_pollers(before) and not row.is_marked
+        return is_after_poller or self._is_later(row, before) is Answer.YES
+
+    def _is_pollers(self, row: _Row) -> bool:
+        """Return whether a row was surely sent before the relay started, which may mark too."""
+        return row.is_marked and not self._context.journal.mark_sent
 
     def _precedes_all(self, row: _Row, relayed: Iterable[_Row]) -> bool:
         """Return whether a row without a record is earlier than rows that have one.
 
         Kafka deletes a key's older records first, but only within one topic.
         """
-        if row.is_marked:  # the poller had sent it before the relay started
+        if self._is_pollers(row):
             return True
         for other in relayed:
             answer = self._is_later(row, other)

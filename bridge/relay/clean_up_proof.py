@@ -23,14 +23,22 @@ from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.outbox_table import FILTERS_KEY, OutboxTable
 from bridge.journals.registry import open_outbox_table, renumbering_of
 from bridge.kafka.client.brokers import Brokers
+from bridge.records.parked_codec import ParkedLedger
 from bridge.relay.process.outbox_purger import JournalProgress, published_by_all
 
-__all__ = ["FilterRecorder", "ProofReader", "add_verified", "can_be_cleaned", "revoke_proofs"]
+__all__ = [
+    "FilterRecorder",
+    "ProofReader",
+    "add_verified",
+    "can_be_cleaned",
+    "held_entities",
+    "revoke_proofs",
+]
 
 _VERIFIED_KEY = "verified_numbers"
 _ALL_TAGS = TagFilter(include=("*",))
 
-_LOWEST_RECEIPT = 10**9
+_LOWEST_NUMBER = 10**9
 """A log's numbers are times since 1970, in seconds or microseconds. A lower one proves nothing."""
 
 
@@ -39,6 +47,12 @@ def can_be_cleaned(journal: Journal) -> bool:
     has_numbers = journal.install == "outbox" or journal.is_outbox_from_log
     is_supported = journal.database in ("postgresql", "mysql")
     return has_numbers and is_supported and not any(table_problems(journal))
+
+
+def held_entities(ledger: ParkedLedger) -> set[str]:
+    """Return the entities that have a parked or a discarded event."""
+    parked = {entity.persistence_id for entity in ledger.entities.values()}
+    return parked | {persistence_id for persistence_id, _ in ledger.discarded}
 
 
 class FilterRecorder(ForwardingReader):
@@ -52,9 +66,7 @@ class FilterRecorder(ForwardingReader):
         topics = config.topics_of(name)
         self._filter = TagFilter(topics.include, topics.exclude, topics.all is not None)
         # Without clean-up, a history that lacks a time without a filter errs on the safe side.
-        self._must_record = (
-            self._filter != _ALL_TAGS or config.journals[name].delete_after_ms is not None
-        )
+        self._must_record = self._filter != _ALL_TAGS or config.journals[name].cleans_up
 
     def attach(self, cursor: Cursor | None) -> Attached:
         attached = self._reader.attach(cursor)
@@ -145,12 +157,12 @@ class ProofReader:
         discarded = defaultdict(set)
         for persistence_id, number in progress.discarded:
             discarded[persistence_id].add(number)
-        is_outbox_from_log = self._config.journals[self._name].is_outbox_from_log
-        lowest = max(last_number(cursor.origin), _LOWEST_RECEIPT)
+        has_queue = self._config.journals[self._name].has_clean_up_queue
+        lowest = max(last_number(cursor.origin), _LOWEST_NUMBER)
         passed = range(lowest, last_number(cursor.position) + 1)
         return cursor, DeletionProof(
             [first, *filter(None, others)],
-            passed if is_outbox_from_log else None,
+            passed if has_queue else None,
             {parked_range.persistence_id for parked_range in progress.parked},
             discarded,
             self._shared,

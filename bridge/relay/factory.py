@@ -20,10 +20,11 @@ from bridge.kafka.consume.membership import (
     relay_group_name,
 )
 from bridge.kafka.state.cursors import StableCursorStore
+from bridge.migrations.receipts import move_late_receipts
 from bridge.relay.clean_up_proof import ProofReader
 from bridge.relay.hints import complete_hint
 from bridge.relay.outages import OutageClassifier
-from bridge.relay.process.clean_up.cleaner import TableCleaner
+from bridge.relay.process.clean_up.cleaner import CleanUpSettings, TableCleaner
 from bridge.relay.process.instance import (
     Gate,
     InstanceSettings,
@@ -127,21 +128,17 @@ def _purger(
     found: list[Purger] = []
     if open_outbox(config, journal) is not None:
         found.append(OutboxPurger(partial(open_outbox, config, journal), published, runtime))
-    if config.journals[journal].delete_after_ms is not None:
-        table, proof = (
+    if (keys := config.journals[journal]).cleans_up:
+        cleaner = TableCleaner(
             partial(open_outbox_table, config, journal),
             ProofReader(config, journal, brokers),
-        )
-        starts_now = config.journals[journal].start == "now"
-        cleaner = TableCleaner(
-            table,
-            proof,
             runtime,
+            CleanUpSettings.of(keys),
             observer.cleaned,
             shards.has_backlog,
-            starts_now=starts_now,
             request_commits=shards.request_commits,
             require_safe=partial(require_safe_clean_up, config, journal),
+            prepare=partial(move_late_receipts, config, journal),
         )
         found.append(cleaner)
     return Purgers(found)

@@ -12,7 +12,7 @@ from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
 from bridge.core.relay.machine import RelayMachine, RelaySettings
 from bridge.journals.ports.journal import JournalReader
-from bridge.journals.registry import open_health, open_journal, open_outbox_table
+from bridge.journals.registry import open_health, open_installer, open_journal, open_outbox_table
 from bridge.kafka.admin.topic_requirements import RiskLog
 from bridge.kafka.admin.topics import (
     cursor_topic_name,
@@ -26,6 +26,7 @@ from bridge.kafka.factory import (
     cursor_store,
     parked_store,
     published_heads,
+    read_parked,
     routing_of,
     topic_names,
 )
@@ -40,7 +41,7 @@ from bridge.kafka.state.heads import KafkaHeads
 from bridge.records.dead_letters import ParkingRecords
 from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
 from bridge.records.published_heads import HeadRecords
-from bridge.relay.clean_up_proof import FilterRecorder, can_be_cleaned
+from bridge.relay.clean_up_proof import FilterRecorder, can_be_cleaned, held_entities
 from bridge.relay.outages import OutageClassifier
 from bridge.relay.position_text import backfills_by_id
 from bridge.relay.process.instance import Gate
@@ -53,8 +54,9 @@ from bridge.relay.shard.observer import ShardObserver
 from bridge.relay.shard.ports import RowFilter, StateReaders
 from bridge.relay.shard.prefetching_journal import PrefetchingJournal
 from bridge.relay.shard.publisher import HeadsOutput, ShardPublisher, TransactionLimits
+from bridge.relay.shard.queue_writer import EarlierLog, QueueWriter
+from bridge.relay.shard.queueing_reader import QueueingReader
 from bridge.relay.shard.reader import ShardOutput, ShardReader
-from bridge.relay.shard.receipts import ReceiptRecorder
 from bridge.relay.shard.runtime import Inbox, Runtime
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
@@ -240,8 +242,9 @@ class KafkaShardFactory:
             self._standbys.popitem()[1].close()
 
     def has_backlog(self) -> bool:
-        """Return whether a shard of this process has yet to reach the journal's end."""
-        return any(reader.has_backlog for reader in self._readers.copy().values())
+        """Return whether a shard of this process has yet to start, or to reach the end."""
+        readers = self._readers.copy().values()
+        return not readers or any(reader.has_backlog for reader in readers)
 
     def request_commits(self) -> None:
         """Make each shard of this process commit its cursor soon, even if it is idle."""
@@ -263,9 +266,12 @@ class KafkaShardFactory:
             rows = StartCheckedJournal(rows, config, journal, check_topics, self._role.proof)
         if can_be_cleaned(config.journals[journal]):
             rows = FilterRecorder(rows, config, journal, shard)
-        receipts = self._receipts(rows, shard)
+        queue = None
+        if config.journals[journal].has_clean_up_queue:
+            queue = self._queue_writer() if shard == 0 else None
+            rows = QueueingReader(rows, open_outbox_table(config, journal), queue, runtime)
         reader = ShardReader(
-            self._wrapped(receipts or rows, shard),
+            self._wrapped(rows, shard),
             output,
             self._state_readers(shard),
             owned,
@@ -273,7 +279,7 @@ class KafkaShardFactory:
             runtime,
             self._step.row_filter if self._step else None,
         )
-        publisher = self._publisher(owned, clients, output.heads, receipts)
+        publisher = self._publisher(owned, clients, output.heads)
         outages = OutageClassifier(
             config.journals[journal].connection_url,
             settings.start_limit_ms if self._role.until_caught_up else math.inf,
@@ -288,6 +294,7 @@ class KafkaShardFactory:
             self._observer,
             outages,
             backfills_by_id=by_id,
+            on_commit=queue.note_commit if queue else None,
         )
         self._drivers[shard] = driver
         return driver
@@ -333,7 +340,6 @@ class KafkaShardFactory:
         shard: Shard,
         clients: ShardClients,
         heads_topic: TopicIdentity | None,
-        receipts: ReceiptRecorder | None,
     ) -> ShardPublisher:
         number, group, runtime = shard.number, self._role.membership, self._runtime
         publisher, cursors = clients.publisher, clients.cursors
@@ -343,11 +349,7 @@ class KafkaShardFactory:
         if self._heads is not None and clients.heads is not None:
             heads = HeadsOutput(self._heads, clients.heads.take_recalled_ends)
         facts = self._brokers.topics.facts
-        # The cursor waits for the receipts that this shard writes (decision 142).
-        before_commit = None if receipts is None else receipts.await_stored
-        recovery = TransactionRecovery(
-            publisher, cursors, tails, facts, scope, runtime, before_commit
-        )
+        recovery = TransactionRecovery(publisher, cursors, tails, facts, scope, runtime)
         return ShardPublisher(
             publisher,
             recovery,
@@ -371,12 +373,15 @@ class KafkaShardFactory:
             partial(later_witness_of, KafkaTails(settings), self._cursor_topic),
         )
 
-    def _receipts(self, rows: JournalReader, shard: int) -> ReceiptRecorder | None:
-        journal = self._config.journals[self._journal]
-        if journal.delete_after_ms is None or not journal.is_outbox_from_log:
-            return None
-        table = partial(open_outbox_table, self._config, self._journal)
-        return ReceiptRecorder(rows, table, self._runtime, records_pages=shard == 0)
+    def _queue_writer(self) -> QueueWriter:
+        config, journal, brokers = self._config, self._journal, self._brokers
+        limits = config.relay.page_limits
+        log = EarlierLog(
+            lambda position: open_installer(config, journal).log_gap(position),
+            partial(open_journal, config, journal, limits, writes_checkpoint=False),
+            lambda: held_entities(read_parked(config, journal, brokers.topics, brokers.settings)),
+        )
+        return QueueWriter(open_outbox_table(config, journal), log, self._runtime)
 
     def _wrapped(self, journal: JournalReader, shard: int) -> JournalReader:
         if self._step is not None and self._step.until is not None:
@@ -456,7 +461,7 @@ class KafkaShardFactory:
         journal = self._config.journals[self._journal]
         if journal.database == "mysql" and not journal.capabilities.reads_log:
             settings = replace(settings, first_pause_ms=_MYSQL_FIRST_PAUSE_MS)
-        if journal.capabilities.reads_log or journal.delete_after_ms is not None:
+        if journal.capabilities.reads_log or journal.cleans_up:
             return replace(settings, idle_commit_ms=_LOG_COMMIT_MS)
         return settings
 
@@ -482,7 +487,7 @@ def _has_aggregate_types(journal: Journal) -> bool:
 
 def _is_outbox_table(journal: Journal) -> bool:
     """Return whether each row is meant to be sent; an event store also has untagged events."""
-    is_emptied = journal.replaces_poller or journal.delete_after_ms is not None
+    is_emptied = journal.replaces_poller or journal.cleans_up
     is_unnumbered = journal.effective_layout.sequence_nr is None
     return journal.layout == "debezium-outbox" or is_unnumbered or is_emptied
 

@@ -6,10 +6,11 @@ from itertools import chain, filterfalse, islice
 from typing import Final
 
 from bridge.config import Config
+from bridge.core.clean_up import CleanUpReport
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.partitioners import KEY_HASHES
 from bridge.errors import OperatorError
-from bridge.journals.ports.outbox_table import Marks, OutboxTable
+from bridge.journals.ports.outbox_table import REPORT_KEY, Marks, OutboxTable
 from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.poller_note import PollerNote, mark_of, parse_note
 from bridge.kafka.admin.topic_identity import cursor_lost, possible_tag_topics, require_empty_topics
@@ -92,12 +93,17 @@ class TakeOver:
         with closing(open_outbox_table(self._config, self._name)) as table:
             if (note := _note_in(table)) is None or note.mark != mark_of(sent):
                 return None
-            if sent is not None:
+            if sent is not None and not self._has_own_marks(table):
                 return _marked_since(sent, note, table.marks())
         for topic in topics:
             if self._has_others(self._keys_and_headers(topic), note.time_ms):
                 return f"another producer has written to topic {topic.name} after `bridge init`"
         return None
+
+    def _has_own_marks(self, table: OutboxTable) -> bool:
+        """Return whether the relays mark rows, or have done so. Marks then show no poller."""
+        report = CleanUpReport.parse(table.stored(REPORT_KEY))
+        return self._config.journals[self._name].mark_sent or report.marked > 0
 
     def _require_foreign_topics(self, table: OutboxTable) -> None:
         tags = table.tags(_TAG_ROWS, self._config.topics.max_topics)

@@ -8,6 +8,7 @@ from tests.config.build import SOUND, load_text
 
 _OUTBOX = "layout: debezium-outbox"
 _CLEAN = "delete_after_ms: 0"
+_SENT, _MARK = "columns: {sent: sent_at}", "mark_sent: true"
 
 
 def _load(folder, *keys, top=""):
@@ -38,6 +39,10 @@ def test_the_forms_of_sent(tmp_path, given, mark):
         ([_OUTBOX, "columns: {sequence_nr: version}", _CLEAN], "", "sequence_nr: false"),
         ([_OUTBOX, "ordering: wal", "schema: tenant_*", _CLEAN], "", "needs one table"),
         ([_OUTBOX, "columns: {event_id: false}", _CLEAN], "", "event_id"),
+        ([_OUTBOX, "ordering: wal", _MARK], "", "needs `columns.sent`"),
+        ([_OUTBOX, _SENT, _MARK], "", "needs `ordering: wal`"),
+        ([_OUTBOX, "ordering: wal", _SENT, _MARK, _CLEAN], "", "excludes `delete_after_ms`"),
+        ([_OUTBOX, "ordering: wal", "schema: tenant_*", _SENT, _MARK], "", "needs one table"),
         ([_OUTBOX, "delete_after_ms: 1"], "", "needs `columns.timestamp`"),
         ([_OUTBOX, "topics: {partitioner: crc32}"], "relay: {shards: 2}", "must be 1"),
         (["layout: actor-ts", "columns: {sent: sent_at}"], "", "is for outbox tables"),

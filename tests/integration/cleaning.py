@@ -6,7 +6,7 @@ from bridge.config import load_config
 from bridge.journals.registry import open_outbox_table
 from bridge.kafka.client.brokers import brokers_of
 from bridge.relay.clean_up_proof import ProofReader
-from bridge.relay.process.clean_up.cleaner import TableCleaner
+from bridge.relay.process.clean_up.cleaner import CleanUpSettings, TableCleaner
 from bridge.relay.process.outbox_purger import published_by_all
 from bridge.relay.shard.runtime import ThreadRuntime
 from tests.waiting import wait_until
@@ -19,7 +19,8 @@ def table_of(stage):
 def cleaner_of(stage, table):
     config = load_config(stage.bridge.config, {})
     proof = ProofReader(config, "orders", brokers_of(config))
-    return TableCleaner(lambda: table, proof, ThreadRuntime())
+    settings = CleanUpSettings.of(config.journals["orders"])
+    return TableCleaner(lambda: table, proof, ThreadRuntime(), settings)
 
 
 def clean_up(stage, move_cursors=None):

@@ -89,16 +89,14 @@ def test_a_row_that_the_trigger_has_not_copied_stays(outbox):
     assert left_by_clean_up(outbox) == ["changed"]
 
 
-def _entries(outbox):
-    """Count the receipts, and the entries of the backfill."""
+def _listed(outbox):
+    """Count the entries of the backfill."""
     home = "bridge_public_outbox." * outbox.is_postgres
-    found = outbox.sql(f"SELECT persistence_id FROM {home}bridge_before")
-    receipts = sum(key.startswith("read:") for (key,) in found)
-    return receipts, len(found) - receipts
+    return len(outbox.sql(f"SELECT 1 FROM {home}bridge_before"))
 
 
 def test_a_row_that_has_bypassed_the_log_stays_and_is_reported(outbox, monkeypatch):
-    monkeypatch.setattr(schedule, "ORPHANS_PERIOD_MS", 0)
+    monkeypatch.setattr(schedule, "_SWEEP_PAUSE", 0)
     prepare_bypass(outbox)
     outbox.add("backfill")
     outbox.configure_for(log=True, delete_after_ms=0)
@@ -119,9 +117,8 @@ def test_a_row_that_has_bypassed_the_log_stays_and_is_reported(outbox, monkeypat
     with table_of(outbox) as table, capture_logs() as logs:
         cleaner = cleaner_of(outbox, table)
         assert clean(cleaner, "later") == ["bypassed", "changed", "later"]
-        assert _entries(outbox) == (5, 0)
+        assert _listed(outbox) == 0
         assert clean(cleaner, "last") == ["bypassed", "changed", "last"], logs
-    assert _entries(outbox) == (1, 0)
     [report] = _warnings(logs)
     assert (report["event"], sorted(report["first"])) == ("unread_rows_kept", ["2", "4"])
 

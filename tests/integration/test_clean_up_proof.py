@@ -6,6 +6,7 @@ import pytest
 
 from bridge.admin.context import JournalContext
 from bridge.config import load_config
+from bridge.core.clean_up_queue import Entries, Entry
 from bridge.kafka.client.brokers import brokers_of
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory, RelayRole
@@ -290,7 +291,7 @@ def test_kept_rows_are_still_deleted_after_the_steps_for_a_lost_slot(on_postgres
     assert outbox.consumed() == outbox.written
 
 
-def test_a_receipt_with_a_number_that_no_event_has_is_no_proof(outbox):
+def test_an_entry_with_a_number_that_no_event_has_is_no_proof(outbox):
     outbox.configure_for(log=True)
     outbox.bridge.call("init")
     outbox.add("a")
@@ -298,5 +299,5 @@ def test_a_receipt_with_a_number_that_no_event_has_is_no_proof(outbox):
     outbox.configure_for(log=True, delete_after_ms=0)
     with table_of(outbox) as table:
         [row] = table.old_rows(10)
-        table.add_receipts([(500_000, row.key)])
+        table.enqueue(Entries.of([Entry(500_000, row.event_id, row.key, row.tags, 0)]).bundles())
     assert left_by_clean_up(outbox) == ["a"]

@@ -10,7 +10,9 @@ from bridge.config import load_config
 from bridge.core.model.restore_digests import is_witnessed
 from bridge.journals.shared.restores.witness import Witness
 from bridge.kafka.factory import cursor_store
+from bridge.relay.process.clean_up.queue import take_due
 from bridge.writer import Event, append
+from tests.integration.cleaning import table_of
 from tests.integration.outbox_stage import OutboxStage
 from tests.service.port import served
 from tests.services.mysql import READABLE_LOG
@@ -208,5 +210,5 @@ def test_shards_and_deleted_large_or_parked_rows_are_not_taken_for_a_restore(out
     outbox.write("a", 2)
     assert outbox.bridge.end_of_call("relay", "--until-caught-up").code == code != 6
     assert outbox.values() == {"a": [0, "x" * 5_000, 2], "d": [*range(21)]}
-    if not outbox.is_postgres:  # events that are read again get no receipt with a wrong number
-        assert not outbox.sql("SELECT * FROM bridge_before WHERE abs(sequence_nr) < 100")
+    with table_of(outbox) as table:  # events that are read again get no entry with a wrong number
+        assert min(entry.number for [entry, *_] in take_due(table).entries.values()) > 100

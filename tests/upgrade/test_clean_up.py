@@ -7,6 +7,7 @@ import pytest
 
 from bridge.admin.context import JournalContext
 from bridge.config import load_config
+from bridge.migrations.receipts import move_late_receipts
 from tests.hostile.relays import Relay
 from tests.integration.cleaning import clean_up, left_by_clean_up
 from tests.integration.outbox_stage import OutboxStage
@@ -47,7 +48,7 @@ def test_only_a_receipt_of_0_4_0_is_proof_until_verify_has_run(
 def test_a_receipt_of_0_4_0_does_not_prove_a_discarded_event(
     request, released, tmp_path, kafka, app, product
 ):
-    """Here `init` comes late, after a relay has recorded its tag filter."""
+    """Here `init` comes late, after a relay has run without the table of the queue."""
     outbox = PolledOutbox(tmp_path, url_of(request, product), kafka.bootstrap_servers, app)
     old = partial(run_released, released, outbox.bridge)
     limited = {"relay": {"max_payload_bytes": 2_000}}
@@ -107,22 +108,37 @@ def test_rows_that_an_old_trigger_has_seen_are_published_once_and_stay(
 @pytest.mark.sampled
 @pytest.mark.parametrize("released", ["1.0.0", "1.1.0"], indirect=True)
 @pytest.mark.parametrize("product", ["postgresql", "mariadb"])
-def test_numbered_receipts_are_proof_without_init(request, released, tmp_path, kafka, app, product):
+def test_numbered_receipts_move_to_the_queue(request, released, tmp_path, kafka, app, product):
     outbox = PolledOutbox(tmp_path, url_of(request, product), kafka.bootstrap_servers, app)
     old, other = partial(run_released, released, outbox.bridge), f"{outbox.topic}.billing"
-    outbox.configure_for(log=True, delete_after_ms=86_400_000, topics={"exclude": [other]})
+    outbox.configure_for(log=True, delete_after_ms=0, topics={"exclude": [other]})
     old("init")
-    outbox.add("read earlier")
+    outbox.add("single receipt")
     old("relay", "--until-caught-up")
+    outbox.configure_for(log=True, delete_after_ms=86_400_000, topics={"exclude": [other]})
+    outbox.add("read earlier", *(f"bundled {n}" for n in range(1_100)))
+    outbox.add("left out earlier", topic=other)
+    old("relay", "--until-caught-up")
+    receipts = f"SELECT 1 FROM {'bridge_public_outbox.' * outbox.is_postgres}bridge_before"
+    has_bundles = request.node.callspec.params["released"] == "1.1.0"
+    assert 1 < len(outbox.sql(receipts)) < (1_000 if has_bundles else 2_000)
+    outbox.bridge.call("init")
+    assert outbox.sql(receipts) == []
+
+    outbox.add("after init")  # the old relays may run until they are replaced
+    old("relay", "--until-caught-up")
+    move_late_receipts(load_config(outbox.bridge.config, {}), "orders")
+    assert outbox.sql(receipts) == []
     outbox.add("read now")
     outbox.add("left out", topic=other)
     outbox.drain()
-    outbox.sql("UPDATE outbox SET created_at = '2020-01-01' WHERE message_key = 'read earlier'")
-    assert left_by_clean_up(outbox) == ["left out", "read now"]
+    outbox.sql("UPDATE outbox SET created_at = '2020-01-01' WHERE message_key <> 'read now'")
+    left_out = ["left out", "left out earlier"]
+    assert left_by_clean_up(outbox) == [*left_out, "read now"]
 
     outbox.configure_for(log=True, delete_after_ms=0, topics={"exclude": [other]})
-    assert left_by_clean_up(outbox) == ["left out"]
-    assert set(outbox.written) - set(outbox.consumed()) == {"left out"}
+    assert left_by_clean_up(outbox) == left_out
+    assert set(outbox.written) - set(outbox.consumed()) == set(left_out)
 
 
 @pytest.mark.parametrize("released", ["1.0.0"], indirect=True)

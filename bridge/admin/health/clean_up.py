@@ -12,8 +12,8 @@ __all__ = ["clean_up_report", "clean_up_text"]
 
 
 def clean_up_report(context: JournalContext) -> CleanUpReport | None:
-    """Return the report that the relays have stored; None without ``delete_after_ms``."""
-    if context.journal.delete_after_ms is None:
+    """Return the report that the relays have stored; None without a clean-up."""
+    if not context.journal.cleans_up:
         return None
     with closing(open_outbox_table(context.config, context.name)) as table:
         return CleanUpReport.parse(table.stored(REPORT_KEY))
@@ -26,4 +26,6 @@ def clean_up_text(report: CleanUpReport, now_ms: int) -> str:
     at_ms = report.succeeded_at_ms
     success = f"last success {age((now_ms - at_ms) / 1000)} ago" if at_ms else "no success yet"
     error = f"; {report.error} → {report.hint}" if report.error else ""
-    return f"{report.deleted:,} rows deleted, {kept}, {success}{error}"
+    done = [f"{report.deleted:,} rows deleted"] if report.deleted or not report.marked else []
+    done += [f"{report.marked:,} rows marked"] if report.marked else []
+    return f"{', '.join(done)}, {kept}, {success}{error}"

@@ -2,14 +2,15 @@
 
 This is not `bridge.journals.ports.outbox`, which purges bridge's own copies.
 
-A trigger records each row's digest with its number. With a log, the relay stores the same as a
-receipt in `bridge_before`, before its cursor passes the row. A row that bypassed both has none.
+A trigger records each row's digest with its number. With a log, the relay writes the same to a
+queue, after it has published the row. A row that bypassed both has no number.
 """
 
-from collections.abc import Callable, Iterator, Sequence, Set
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 from bridge.core.clean_up import OldRow
+from bridge.core.clean_up_queue import Bundle, Entries, QueuedPosition
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.limits import EventLimits
@@ -18,13 +19,24 @@ from bridge.core.model.rows import JournalRow
 from bridge.errors import OperatorError
 from bridge.journals.ports.risks import Risk
 
-__all__ = ["FILTERS_KEY", "MARKS_KEY", "REPORT_KEY", "Marks", "OutboxTable", "RowRefusedError"]
+__all__ = [
+    "FILTERS_KEY",
+    "MARKS_KEY",
+    "QUEUED_KEY",
+    "REPORT_KEY",
+    "Marks",
+    "OutboxTable",
+    "RowRefusedError",
+]
 
 FILTERS_KEY = "tag_filters {shard}"
 """The key in `bridge_state` of a shard's `bridge.core.clean_up.FilterHistory`."""
 
 MARKS_KEY = "sent_marks"
 """The key in `bridge_state` of the marks that `bridge init` found."""
+
+QUEUED_KEY = "queued"
+"""The key of a relay's `bridge.core.clean_up_queue.QueuedPosition`."""
 
 REPORT_KEY = "clean_up"
 """The key of a relay's `bridge.core.clean_up.CleanUpReport`."""
@@ -85,16 +97,20 @@ class OutboxTable(Protocol):
         """
 
     def old_rows(self, limit: int) -> Iterator[OldRow]:
-        """Yield the rows that are old enough to be deleted. Read them all before the next call."""
+        """Yield the rows that are old enough to be deleted. Read them all before the next call.
+
+        With ``mark_sent`` these are the rows without the mark. Their numbers come from the trigger,
+        or from the list of the backfill.
+        """
+
+    def rows_with_ids(self, event_ids: Sequence[str]) -> Iterator[OldRow]:
+        """Like `old_rows`, but of any age and without numbers; it may yield other rows too."""
 
     def head(self, rows: Sequence[OldRow]) -> Position:
         """Return a position that a cursor passes only once it has read these rows."""
 
     def has_rows_without_time(self) -> bool:
         """Return whether an event has NULL as its time, and so never becomes old."""
-
-    def with_receipts(self, rows: Sequence[OldRow]) -> Sequence[OldRow]:
-        """Return the rows with the numbers that a log's reader has recorded by now."""
 
     def shared_numbers(self) -> IdRanges:
         """Return the numbers that `bridge init` or the trigger has given to several rows."""
@@ -112,23 +128,31 @@ class OutboxTable(Protocol):
             RowRefusedError: none was deleted, because one of them cannot be.
         """
 
-    def add_receipts(self, numbered_keys: Sequence[tuple[int, str]]) -> None:
-        """Record numbers for the rows with these digests, in a table that is read from a log."""
+    def mark(self, rows: Sequence[OldRow]) -> int | None:
+        """Like `delete`, but set the `sent` mark."""
 
-    def prepare_receipts(self, events: Sequence[JournalRow]) -> Callable[[], None]:
-        """Return a call that records the numbers of a log's events. Any thread may prepare it."""
+    def listed_after(self, entry: str, number: int, limit: int) -> Sequence[tuple[str, int]]:
+        """Return the next entries of `bridge_before` in their order, each with its number."""
 
-    def split_bundles(self) -> bool:
-        """Make some bundled receipts of old rows visible; return False if all were already."""
+    def unlist(self, entries: Sequence[str]) -> None:
+        """Delete entries of `bridge_before`, unless one is locked; a trigger has none."""
 
-    def search_bundles(self, keys: Set[str]) -> Iterator[bool]:
-        """Split the bundles with these digests, due or not; yield for each page if it had one."""
+    def prepare_entries(self) -> None:
+        """Learn how the database stores strings, so that `entries_of` needs no connection."""
 
-    def delete_receipts(self, keys: Sequence[str]) -> None:
-        """Delete what `bridge_before` has for these digests; a trigger has nothing there."""
+    def entries_of(self, events: Sequence[JournalRow]) -> Entries:
+        """Return the queue's entries for the readable ones of a log's events."""
 
-    def orphans(self, up_to: int, limit: int) -> Sequence[str]:
-        """Return digests that no row has, of receipts up to a number; this may scan the table."""
+    def queued_position(self) -> QueuedPosition | None:
+        """Return what `enqueue` has stored since `bridge init` last set the log's start."""
+
+    def enqueue(self, bundles: Iterable[Bundle], reached: QueuedPosition | None = None) -> None:
+        """Append bundles to the queue, and then durably store the position that they reach."""
+
+    def bundles(self, after: Bundle | None, limit: int, *, only_due: bool) -> Sequence[Bundle]:
+        """Return the next bundles, in the order of their times."""
+
+    def dequeue(self, bundles: Sequence[Bundle]) -> None: ...
 
     def require_identity(self, identity: JournalIdentity, /) -> None:
         """Raise `OperatorError` unless this is the database of a cursor."""

@@ -1,38 +1,26 @@
 """The part of the `OutboxTable` port that PostgreSQL and MySQL share.
 
-A receipt says that a relay has read a row from the log, and under which sequence number. Receipts
-share the backfill's table `bridge_before`, whose column names do not fit them. The format is
-released. The number column is `first_nr` on PostgreSQL, and `sequence_nr` on MySQL:
-
-    entry               persistence_id           number column
-    row of a backfill   DIGEST                   its sequence number
-    receipt             read:DIGEST              minus its sequence number
-    receipt of `verify` read:DIGEST              minus the Unix time in seconds
-    bundle of receipts  readsT N DIGEST DIGEST … minus N, the first of consecutive numbers
-
-The prefix keeps a backfill from joining a receipt, and the sign keeps it from counting one.
-
-A digest is random, so each receipt goes to another page of the index. Beside a week of receipts,
-nearly each one would make the database write a whole page to its log. So the relay appends bundles,
-and the clean-up splits them only when their rows are due. T, the earliest time of those rows in
-seconds since 1970, sorts them for that. A bundle without T is due at once.
+Their files `outbox_table.sql` have statements of the same names and results, which `_rows` runs.
 """
 
-import json
 import re
 from abc import abstractmethod
-from collections.abc import Callable, Iterator, Sequence, Set
-from functools import partial
-from operator import itemgetter
-from typing import Any, Final, NamedTuple
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import batched
+from typing import Any, Final
 
+from bridge.clock import wall_clock_ms
 from bridge.core.clean_up import OldRow
+from bridge.core.clean_up_queue import ID_CHARACTERS, Bundle, Entries, QueuedPosition
+from bridge.core.model.columns import Rows, metadata_values
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition, Position
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.journals.ports.outbox_table import MARKS_KEY, OutboxTable
+from bridge.journals.log.numbering import NUMBERING_KEY, Numbering
+from bridge.journals.ports.outbox_table import MARKS_KEY, QUEUED_KEY, OutboxTable
 from bridge.journals.shared.lazy_connection import Closeable, LazyConnection
+from bridge.journals.shared.mark_values import MarkKind, mark_value
 from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.rows.mapper import RowMaker
 from bridge.journals.shared.rows.raw import PAYLOAD, SIZE, RawRow
@@ -40,17 +28,15 @@ from bridge.journals.shared.state import SqlState
 from bridge.journals.shared.verify.source import tag_reader
 from bridge.journals.trigger.repeated_rows import UNCHECKED_KEY, UUID
 from bridge.layouts import Layout, reference
-from bridge.logs import get_logger
-from bridge.logs.rate_limit import LogRateLimiter
 
 __all__ = [
     "BLOCK_ROWS",
     "EVENT_ROWS",
-    "RECEIPT_PREFIX",
+    "INTEGER_ID",
+    "TEXT_ID",
     "UNMARKED",
-    "ListedRow",
+    "UUID_ID",
     "SqlOutboxTable",
-    "warn_of_no_receipts",
     "whole_row",
 ]
 
@@ -60,50 +46,17 @@ BLOCK_ROWS: Final = 2_000
 EVENT_ROWS: Final = 200
 """Rows that are fetched at a time with their payloads."""
 
-RECEIPT_PREFIX: Final = "read:"
-
-_BUNDLE_PREFIX: Final = "reads"
-
-_BUNDLED_FROM: Final = 1_000
-"""The receipts of so large a page share rows, which the clean-up splits after the backlog."""
-
-_BUNDLED_FROM_AGE_MS: Final = 60_000
-"""Rows that are deleted sooner keep the index small, so a bundle would only add a step."""
-
-_PAGE_BUNDLES: Final = 500
-
-_MAX_SECONDS: Final = 10**10 - 1
-"""The times of bundles are below this, so that ten digits sort them."""
+# The event ids that can be compared with a column of such a type. NULL has the empty id.
+INTEGER_ID: Final = re.compile("-?[0-9]{1,19}")
+UUID_ID: Final = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+TEXT_ID: Final = re.compile(f".{{1,{ID_CHARACTERS - 1}}}", re.DOTALL)
 
 UNMARKED: Final = "^(false|0|)$|^[01][0-9]{3}-"
 """Matches the text of an unset flag or time. Some languages write an early date for none."""
 
 _UNSENDABLE = re.compile(r"[\0\ud800-\udfff]")
 
-_log = get_logger("bridge.journals")
-_log_limiter = LogRateLimiter(600.0)
-
-
-class ListedRow(NamedTuple):
-    """The columns that describe an old row in a listing; `is_null` refers to its payload."""
-
-    digest: str | None
-    event_id: str | None
-    persistence_id: str | None
-    tags: str | None
-    is_sent: int
-    is_null: int
-    numbers: object
-
-
-def warn_of_no_receipts(display_name: str, cause: str) -> None:
-    """Log that a reader may not write receipts. It continues: no event waits for the clean-up."""
-    if _log_limiter.due(display_name):
-        _log.warning(
-            "table_not_cleaned",
-            error=f"journal {display_name}: cannot record which rows were read: {cause}",
-            hint="run `bridge init --relay-role`; the rows that are read until then stay",
-        )
+_BEFORE_ALL: Final = Bundle(-(2**63), "", "")
 
 
 def whole_row(raw: RawRow, make: RowMaker, max_bytes: int) -> JournalRow:
@@ -113,11 +66,6 @@ def whole_row(raw: RawRow, make: RowMaker, max_bytes: int) -> JournalRow:
         return row
     reason = "it exceeds relay.max_payload_bytes or relay.max_metadata_bytes"
     return UnreadableRow.of(row, reason, payload_bytes=raw[SIZE], tags_known=bool(row.tags))
-
-
-def _numbers(column: object) -> tuple[int, ...]:
-    """Parse NULL, a number, or several with commas."""
-    return () if column is None else tuple(map(int, str(column).split(",")))
 
 
 class SqlOutboxTable[Handle: Closeable](LazyConnection[Handle], OutboxTable):
@@ -140,6 +88,7 @@ class SqlOutboxTable[Handle: Closeable](LazyConnection[Handle], OutboxTable):
     ) -> None:
         self._state = state
         self._installed = installed
+        self._layout = layout
         self._read_tags = tag_reader(layout)
         self._id_header = reference(layout.identity or "").header
         self._age_ms = age_ms
@@ -175,57 +124,71 @@ class SqlOutboxTable[Handle: Closeable](LazyConnection[Handle], OutboxTable):
     def has_rows_without_time(self) -> bool:
         return bool(self._age_ms and self._rows("row_without_time"))
 
-    def with_receipts(self, rows: Sequence[OldRow]) -> Sequence[OldRow]:
-        if not self._reads_log:
-            return rows
-        found = dict(self._receipts([row.key for row in rows]))
-        return [row._replace(numbers=_numbers(found[row.key])) for row in rows]
+    def old_rows(self, limit: int) -> Iterator[OldRow]:
+        name = "old_logged_rows" if self._reads_log else "old_copied_rows"
+        return self._old_rows(self._listing(name, **self._parameters(), limit=limit))
 
-    def prepare_receipts(self, events: Sequence[JournalRow]) -> Callable[[], None]:
-        ids = [dict(event.metadata).get(self._id_header, "") for event in events]
-        if not "".join(ids).isprintable():  # a bad id must not fail the others' receipts
-            ids = [_UNSENDABLE.sub("?", event_id) for event_id in ids]
-        keys, numbers, payloads, _, times_ms, *_ = zip(*events, strict=True)
-        encoded = self._encode(ids, keys, payloads, numbers)
-        is_kept = self._age_ms >= _BUNDLED_FROM_AGE_MS
-        is_consecutive = numbers[-1] - numbers[0] + 1 == len(numbers)
-        if not (is_consecutive and (is_kept or len(numbers) >= _BUNDLED_FROM)):
-            return partial(self._add, "add_receipts", encoded, "")
-        earliest_s = min(max(0, min(times_ms) // 1_000), _MAX_SECONDS - 1)
-        prefix = f"{_BUNDLE_PREFIX}{earliest_s:010}" if is_kept else _BUNDLE_PREFIX
-        return partial(self._add, "add_bundles", encoded, prefix)
+    def rows_with_ids(self, event_ids: Sequence[str]) -> Iterator[OldRow]:
+        if not event_ids:
+            return
+        if not "".join(event_ids).isprintable():  # a bad id must not fail the others
+            event_ids = [_UNSENDABLE.sub("?", event_id) for event_id in event_ids]
+        usual = self._indexed_ids()
+        if usual is not None and all(map(usual.fullmatch, event_ids)):
+            name, step = "rows_by_id", BLOCK_ROWS
+        else:  # each statement scans the table
+            name, step = "rows_by_id_text", len(event_ids)
+        for ids in batched(event_ids, step, strict=False):
+            yield from self._old_rows(self._listing(name, ids=list(ids), age_ms=self._age_ms))
 
-    def split_bundles(self) -> bool:
-        # A bundle's time is rounded down, and the bound is exclusive. Without an age, all are due.
-        ahead_s = 2 - self._age_ms // 1_000 if self._age_ms else _MAX_SECONDS
-        return self._split(self._bundles(_BUNDLE_PREFIX, ahead_s, _PAGE_BUNDLES))
+    def delete(self, rows: Sequence[OldRow]) -> int | None:
+        return self._change("delete", rows)
 
-    def search_bundles(self, keys: Set[str]) -> Iterator[bool]:
-        after = _BUNDLE_PREFIX
-        while page := self._bundles(after, _MAX_SECONDS, _PAGE_BUNDLES):
-            yield self._split([entry for entry in page if not keys.isdisjoint(entry.split())])
-            after = page[-1]
+    def mark(self, rows: Sequence[OldRow]) -> int | None:
+        value = mark_value(self._layout, self._mark_kind(), wall_clock_ms())
+        return self._change("mark", rows, mark=value)
 
-    def _bundles(self, after: str, ahead_s: int, limit: int) -> list[str]:
-        bounds = {"after": after, "ahead_s": ahead_s, "max_s": _MAX_SECONDS, "limit": limit}
-        return [entry for (entry,) in self._rows("bundles", **bounds)] if self._reads_log else []
+    def listed_after(self, entry: str, number: int, limit: int) -> Sequence[tuple[str, int]]:
+        return self._rows("listed_after", after=entry, number=number, limit=limit)
 
-    def _split(self, entries: Sequence[str]) -> bool:
-        receipts: list[tuple[int, str]] = []
-        for _prefix, first, *keys in map(str.split, entries):
-            receipts += enumerate(keys, start=int(first))
-        if receipts:
-            self.add_receipts(sorted(receipts, key=itemgetter(1)))  # in the order of the index
-            self._delete_entries(entries)
-        return bool(receipts)
+    def prepare_entries(self) -> None:
+        pass
 
-    def add_receipts(self, numbered_keys: Sequence[tuple[int, str]]) -> None:
-        self._rows("add_receipts_by_key", receipts=json.dumps(numbered_keys))
+    def entries_of(self, events: Sequence[JournalRow]) -> Entries:
+        rows = Rows.of(events).readable()
+        found = metadata_values(rows.metadata, self._id_header)
+        event_ids = [event_id or "" for event_id in found]
+        keys = self._digests(event_ids, rows.persistence_ids, rows.payloads)
+        if max(map(len, event_ids), default=0) > ID_CHARACTERS:
+            event_ids = [event_id[:ID_CHARACTERS] for event_id in event_ids]
+        return Entries(rows.sequence_nrs, event_ids, keys, rows.tags, rows.timestamps_ms)
 
-    def delete_receipts(self, keys: Sequence[str]) -> None:
-        if self._reads_log:
-            listed = keys if self._rows("first_of_backfill") else ()
-            self._delete_entries([*listed, *(RECEIPT_PREFIX + key for key in keys)])
+    def queued_position(self) -> QueuedPosition | None:
+        if (text := self.stored(QUEUED_KEY)) is None:
+            return None
+        queued = QueuedPosition.parse(text)
+        return queued if queued.log_start == self._log_start() else None
+
+    def _log_start(self) -> int:
+        return Numbering.parse(self.stored(NUMBERING_KEY)).last
+
+    def enqueue(self, bundles: Iterable[Bundle], reached: QueuedPosition | None = None) -> None:
+        for bundle in bundles:
+            self._rows("enqueue", **bundle._asdict())
+        if reached is not None:
+            stamped = reached._replace(log_start=self._log_start())
+            self._rows("store_durably", key=QUEUED_KEY, value=stamped.text)
+
+    def bundles(self, after: Bundle | None, limit: int, *, only_due: bool) -> Sequence[Bundle]:
+        time_ms, id_, _ = after or _BEFORE_ALL
+        name = "due_bundles" if only_due else "bundles"
+        found = self._rows(name, time_ms=time_ms, id=id_, age_ms=self._age_ms, limit=limit)
+        return list(map(Bundle._make, found))
+
+    def dequeue(self, bundles: Sequence[Bundle]) -> None:
+        if bundles:
+            times_ms, ids, _ = map(list, zip(*bundles, strict=True))
+            self._rows("dequeue", times_ms=times_ms, ids=ids)
 
     def highest_read(self, position: Position) -> int:
         if isinstance(position, BackfillPosition) and position.after is None:
@@ -237,37 +200,49 @@ class SqlOutboxTable[Handle: Closeable](LazyConnection[Handle], OutboxTable):
         """Execute a statement of `outbox_table.sql`."""
 
     @abstractmethod
-    def _encode(self, *columns: Sequence[Any]) -> object:
-        """Encode the event ids, persistence ids, payloads and numbers of events for `_add`."""
+    def _listing(self, name: str, **params: object) -> Iterator[Sequence[Any]]:
+        """Stream the result of a statement that lists rows, with each location as one column."""
 
     @abstractmethod
-    def _add(self, name: str, encoded: Any, prefix: str) -> None:
-        """Execute a statement that adds receipts. Only warn if the role is not allowed to.
-
-        Args:
-            prefix: the first word of each bundle; empty for single receipts.
-        """
+    def _change(self, name: str, rows: Sequence[OldRow], **params: object) -> int | None:
+        """Implement `delete` or `mark`."""
 
     @abstractmethod
-    def _delete_entries(self, entries: Sequence[str]) -> None:
-        """Delete these entries of `bridge_before`, unless one is locked."""
+    def _indexed_ids(self) -> re.Pattern[str] | None:
+        """Return the event ids that `rows_by_id` finds by an index; None without an index."""
+
+    @abstractmethod
+    def _mark_kind(self) -> MarkKind:
+        """Classify the column of the `sent` mark."""
+
+    @abstractmethod
+    def _digests(
+        self, event_ids: Sequence[str], ids: Sequence[str], payloads: Sequence[bytes | None]
+    ) -> list[str]:
+        """Compute `OldRow.key` as the database does, from event id, persistence id and payload."""
 
     @abstractmethod
     def _overtaken(self) -> Sequence[tuple[Any, ...]]:
         """Implement `overtaken_keys`, with the tags as their column has them."""
 
     @abstractmethod
-    def _receipts(self, keys: Sequence[str]) -> Sequence[tuple[Any, ...]]:
-        """Return each digest with its numbers, in the form that `_numbers` takes."""
-
-    @abstractmethod
     def _highest_copied(self, position: Position) -> int:
         """Implement `highest_read` for the trigger."""
 
-    def _old_row(self, location: tuple[Any, ...], row: ListedRow) -> OldRow:
-        names = row.digest or "", row.event_id or "", row.persistence_id or ""
-        tags, numbers = self._read_tags(row.tags) or (), _numbers(row.numbers)
-        return OldRow(location, *names, tags, bool(row.is_sent), numbers, bool(row.is_null))
+    def _old_rows(self, listing: Iterable[Sequence[Any]]) -> Iterator[OldRow]:
+        for location, key, event_id, id_, tags, sent, null, time_ms, old, number in listing:
+            yield OldRow(
+                location,
+                key or "",
+                event_id or "",
+                id_ or "",
+                self._read_tags(tags) or (),
+                bool(sent),
+                () if number is None else (int(number),),
+                bool(null),
+                int(time_ms or 0),
+                bool(old),
+            )
 
     def _parameters(self) -> dict[str, object]:
         """Return the parameters of the statements that list rows."""

@@ -90,7 +90,7 @@ def _check_database(context: JournalContext, now_ms: int) -> Iterator[CheckResul
     yield CheckResult("ok", about, "the database is reachable and prepared")
     if where := placement(context.journal, installer):
         yield CheckResult("ok", about, where)
-    if context.journal.delete_after_ms is not None:
+    if context.journal.cleans_up:
         yield from catch_errors(about, _check_clean_up(context))
     yield from (found for found, _ in zone_problems(context.journal, about, now_ms))
     if unseen := bypassed_finding(context.name, unseen_rows(context)):
@@ -98,17 +98,22 @@ def _check_database(context: JournalContext, now_ms: int) -> Iterator[CheckResul
 
 
 def _check_clean_up(context: JournalContext) -> Iterator[CheckResult]:
+    marks = context.journal.mark_sent
     try:
         with closing(open_outbox_table(context.config, context.name)) as table:
-            table.delete(list(table.old_rows(0)))
+            (table.mark if marks else table.delete)(list(table.old_rows(0)))
+            if context.journal.has_clean_up_queue:
+                table.bundles(None, 0, only_due=False)
             lacks_times = table.has_rows_without_time()
     except BridgeError as e:
         if e.code != "database-privilege":
             raise
-        hint = "`delete_after_ms` needs DELETE: run `bridge init` again, with --relay-role"
+        need = "`mark_sent` needs UPDATE" if marks else "`delete_after_ms` needs DELETE"
+        hint = f"{need}: run `bridge init` again, with --relay-role"
         raise SetupError(e.what, hint, code=e.code) from e
     about = f"journal {context.name}"
-    yield CheckResult("ok", about, "published rows can be deleted from its table")
+    done = "marked in" if marks else "deleted from"
+    yield CheckResult("ok", about, f"published rows can be {done} its table")
     if lacks_times:
         what = "the clean-up never deletes the rows whose `columns.timestamp` is NULL"
         yield CheckResult("warning", about, what, "set their time, and give the column a default")

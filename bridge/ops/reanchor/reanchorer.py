@@ -174,7 +174,7 @@ class Reanchorer(CursorReset):
         config, name = self._context.config, self._context.name
         revoke_proofs(config, name, [stored.cursor for stored in self._context.cursors()])
         self._finish({})  # first, so that no relay waits for a failed comparison
-        if self._context.journal.delete_after_ms is not None:
+        if self._context.journal.cleans_up:
             verify(config, name, self._context.brokers, with_receipts=True, is_reanchored=True)
 
     def close(self) -> None:

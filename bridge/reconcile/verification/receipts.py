@@ -1,17 +1,18 @@
 """`bridge verify --write-receipts`: give the clean-up proof of the rows that are in the topics."""
 
-import time
+import json
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import closing
-from itertools import groupby, islice
+from itertools import batched, groupby
 
 from bridge.admin.context import JournalContext
+from bridge.clock import wall_clock_ms
+from bridge.core.clean_up_queue import BUNDLE_ENTRIES, ID_CHARACTERS, Entries, Entry
 from bridge.core.model.id_ranges import IdRange, IdRanges
 from bridge.errors import SetupError
 from bridge.journals.ports.verify import SourceEvent, VerifySource
 from bridge.journals.registry import open_outbox_table
-from bridge.journals.shared.outbox_table import BLOCK_ROWS
 from bridge.reconcile.index import Index, Pairing
 from bridge.relay.clean_up_proof import add_verified
 
@@ -19,7 +20,10 @@ __all__ = ["require_clean_up", "write_receipts"]
 
 # `tags` is empty unless each of the row's tags has a topic.
 _IS_PROVEN = f"(pairing = {Pairing.EQUAL:d} OR is_proven) AND tags <> ''"
-_PROVEN_KEYS = f"SELECT receipt FROM rows GROUP BY receipt HAVING min({_IS_PROVEN})"
+_PROVEN_ROWS = f"""
+SELECT DISTINCT id_text, receipt, tags, coalesce(time_ms, 0) AS time FROM rows
+WHERE receipt IN (SELECT receipt FROM rows GROUP BY receipt HAVING min({_IS_PROVEN})) ORDER BY time
+"""
 _PROVEN_TAGS = f"""
 SELECT DISTINCT value FROM (SELECT tags FROM rows GROUP BY rank HAVING min({_IS_PROVEN})),
   json_each(tags)
@@ -28,10 +32,10 @@ SELECT DISTINCT value FROM (SELECT tags FROM rows GROUP BY rank HAVING min({_IS_
 
 def require_clean_up(context: JournalContext) -> None:
     """Raise `SetupError` if nothing would use the receipts."""
-    if context.journal.delete_after_ms is None:
+    if not context.journal.cleans_up:
         raise SetupError(
             f"journal {context.name} has no clean-up that would use the receipts",
-            "set `delete_after_ms`, run `bridge init`, and restart the relays first",
+            "set `delete_after_ms` or `mark_sent`, run `bridge init`, and restart the relays first",
             code="journal-unfit",
         )
 
@@ -39,15 +43,22 @@ def require_clean_up(context: JournalContext) -> None:
 def write_receipts(context: JournalContext, index: Index, source: VerifySource) -> None:
     """Store the proof for the compared rows that have their record in each of their topics."""
     with closing(open_outbox_table(context.config, context.name)) as table:
-        if not context.journal.is_outbox_from_log:
+        if not context.journal.has_clean_up_queue:
             add_verified(table, _proven_numbers(context, index, source.rows()))
             return
         # A log's row need not have a number, so all get one that no event has: the time in s.
-        number = int(time.time())
-        found = index.select(_PROVEN_KEYS)
-        while keys := [(number, key) for (key,) in islice(found, BLOCK_ROWS)]:
-            table.add_receipts(keys)
+        now_ms = wall_clock_ms()
+        number = now_ms // 1_000
         add_verified(table, {tag: IdRanges.of([number]) for (tag,) in index.select(_PROVEN_TAGS)})
+        entries = (_entry(number, *row) for row in index.select(_PROVEN_ROWS))
+        for block in batched(entries, BUNDLE_ENTRIES, strict=False):
+            table.enqueue(Entries.of(block).bundles(now_ms))
+
+
+def _entry(number: int, event_id: str | None, key: str, tags: str, time_ms: int) -> Entry:
+    """The index has the empty tag for a row without any."""
+    own_tags = tuple(filter(None, json.loads(tags)))
+    return Entry(number, (event_id or "")[:ID_CHARACTERS], key, own_tags, time_ms)
 
 
 def _proven_numbers(

@@ -1,10 +1,11 @@
 """The event loop around the state machine: performs its effects and reports their outcomes."""
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
+from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import LossCause
 from bridge.core.model.positions import BackfillPosition, BinlogPosition
 from bridge.core.model.rows import RowKey
@@ -42,7 +43,6 @@ from bridge.relay.shard.observer import CommitReport, ShardObserver, ShardReport
 from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.reader import ShardReader
 from bridge.relay.shard.reader_thread import ReaderThread
-from bridge.relay.shard.receipts import ReceiptsDelayedError
 from bridge.relay.shard.runtime import Inbox, Runtime
 
 __all__ = ["RelayDriver"]
@@ -70,6 +70,7 @@ class RelayDriver:
         runtime: provides the state machine's clock.
         shard: the shard number, for logs and the observer.
         backfills_by_id: see `position_text`.
+        on_commit: gets each committed cursor; it must not wait.
 
     Attributes:
         report: the current state; replaced atomically, so any thread may read it.
@@ -88,7 +89,9 @@ class RelayDriver:
         outages: OutageClassifier | None = None,
         *,
         backfills_by_id: bool = False,
+        on_commit: Callable[[Cursor], None] | None = None,
     ) -> None:
+        self._on_commit = on_commit
         self._backfills_by_id = backfills_by_id
         self._outages = outages or OutageClassifier()
         self._failing_since_ms: float | None = None
@@ -259,6 +262,8 @@ class RelayDriver:
                 self._log.info("attached", position=position)
             case Publish(), Published():
                 self._commit_requested = False
+                if self._on_commit is not None:
+                    self._on_commit(outcome.cursor)
                 self._observer.committed(self._commit_of(effect, outcome, took_ms))
                 self._report_switch_over(outcome.cursor.identity.timeline)
                 self._report_dropped()
@@ -272,10 +277,7 @@ class RelayDriver:
 
     def _report_failure(self, effect: Effect[OutboundRecord], failure: Failed) -> None:
         error = failure.error
-        if isinstance(error, ReceiptsDelayedError):
-            self._log.info("receipts_delayed", error=error.what)
-            self.report = replace(self.report, proven=False)  # for the alert, if it lasts
-        elif isinstance(error, DeadlockError):
+        if isinstance(error, DeadlockError):
             self._log.info("deadlock_retried", error=error.what)
             self.report = replace(self.report, proven=False)
         elif failure.throttled and failure.verdict in (Verdict.NEW_PRODUCER, Verdict.FENCED):

@@ -12,6 +12,7 @@ from bridge.core.clean_up import (
     OldRow,
     TagFilter,
 )
+from bridge.core.clean_up_queue import Entries, Entry, QueuedPosition
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.limits import stand_in_id
@@ -19,14 +20,15 @@ from bridge.core.model.positions import WalPosition
 from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox_table import REPORT_KEY, RowRefusedError
 from bridge.relay.process.clean_up import decisions, schedule
-from bridge.relay.process.clean_up.cleaner import TableCleaner
-from bridge.relay.process.clean_up.schedule import ORPHANS_PERIOD_MS, RETRY_MS
+from bridge.relay.process.clean_up.cleaner import CleanUpSettings, TableCleaner
+from bridge.relay.process.clean_up.schedule import RETRY_MS, SWEEP_MS
 from bridge.relay.shard.runtime import ThreadRuntime
 from tests.logs.capture import capture_logs
 
 _ALL = TagFilter(("*",))
 _ORDERS = TagFilter(("orders",))
 _PROOF = DeletionProof([FilterHistory(_ALL)], passed=range(1_000_000))
+_SWEEPING, _QUEUED = CleanUpSettings(), CleanUpSettings(has_queue=True)
 _START = WalPosition(0)
 _CURSOR = Cursor(
     "shop", "orders", 0, 1, "", JournalIdentity("1", 1, None), _START, _START, (), 0, 0
@@ -51,9 +53,10 @@ class _Clock(ThreadRuntime):
 
 
 class _Table:
-    def __init__(self, rows):
+    def __init__(self, rows, clock):
+        self.clock = clock
         self.rows = {row.location: row for row in rows}
-        self.receipts = {row.key: row.numbers for row in rows}
+        self.queue, self.queued, self.marked, self.listings = set(), None, [], 0
         self.referenced, self.locked, self.state = set(), set(), {}
         self.lsn = self.statements = 0
         self.error = None
@@ -61,19 +64,14 @@ class _Table:
     def old_rows(self, limit):
         if self.error:
             raise self.error
-        return iter(self.with_receipts(list(self.rows.values())[:limit]))
+        self.listings += 1
+        return iter([row for row in self.rows.values() if row.is_old][:limit])
 
-    def split_bundles(self):
-        return False
-
-    def search_bundles(self, _keys):
-        return iter(())
+    def rows_with_ids(self, event_ids):
+        return [row._replace(numbers=()) for row in self.rows.values() if row.event_id in event_ids]
 
     def head(self, _rows):
         return WalPosition(self.lsn)
-
-    def with_receipts(self, rows):
-        return [row._replace(numbers=self.receipts.get(row.key, ())) for row in rows]
 
     def delete(self, rows):
         self.statements += 1
@@ -83,14 +81,25 @@ class _Table:
             return None
         return len([self.rows.pop(row.location) for row in rows])
 
-    def delete_receipts(self, keys):
-        self.receipts = {key: found for key, found in self.receipts.items() if key not in keys}
+    def mark(self, rows):
+        self.marked += rows
+        return len([self.rows.pop(row.location) for row in rows])
 
-    def orphans(self, up_to, _limit):
-        used = {row.key for row in self.rows.values()}
-        return [
-            key for key, found in self.receipts.items() if key not in used and found[0] <= up_to
-        ]
+    def listed_after(self, *_):
+        return ()
+
+    def queued_position(self):
+        return self.queued
+
+    def enqueue(self, bundles):
+        self.queue.update(bundles)
+
+    def bundles(self, after, limit, *, only_due):
+        found = (bundle for bundle in sorted(self.queue) if after is None or bundle > after)
+        return [b for b in found if not only_due or b.time_ms <= self.clock.now_ms][:limit]
+
+    def dequeue(self, bundles):
+        self.queue.difference_update(bundles)
 
     def stored(self, key):
         return self.state.get(key)
@@ -104,19 +113,27 @@ class _Table:
 
 class _Stage:
     def __init__(self, rows, proof=_PROOF, **options):
-        self.table, self.clock = _Table(rows), _Clock()
+        self.clock = _Clock()
+        self.table = _Table(rows, self.clock)
         self.proof, self.cursor = proof, _CURSOR
         self.observed = []
         self.cleaner = self.new_cleaner(**options)
 
-    def new_cleaner(self, **options):
+    def new_cleaner(self, settings=_SWEEPING, **options):
         return TableCleaner(
             lambda: self.table,
             lambda _: self.proof and (self.cursor, self.proof),
             self.clock,
+            settings,
             lambda *told: self.observed.append(told),
             **options,
         )
+
+    def publish(self, *rows, time_ms=0):
+        """Insert rows whose numbers only the queue has."""
+        self.table.rows |= {row.location: row._replace(numbers=()) for row in rows}
+        entries = (Entry(r.numbers[0], r.event_id, r.key, r.tags, time_ms) for r in rows)
+        self.table.enqueue(Entries.of(entries).bundles())
 
     def rounds(self, count=1):
         """List and delete; return the event ids of the rows that are left."""
@@ -182,21 +199,85 @@ def test_the_history_of_filters_keeps_its_stored_form():
     assert (history.text, FilterHistory.parse(text)) == (text, history)
 
 
-def test_rows_wait_for_the_cursors_and_get_their_receipts_meanwhile():
-    stage = _Stage([_row(1, numbers=()), _row(2, is_sent=True)])
-    stage.table.lsn = 9
+def test_rows_wait_for_the_cursors_and_then_for_their_entries():
+    stage = _Stage([_row(1, numbers=()), _row(2, is_sent=True)], settings=_QUEUED)
+    stage.table.lsn, stage.table.queued = 9, QueuedPosition(_START, 1)
     assert stage.rounds(2) == [1, 2]
     stage.cursor, stage.proof = replace(_CURSOR, position=WalPosition(9)), None
+    assert stage.rounds(2) == [1, 2]
+    stage.proof = _PROOF
     assert (stage.rounds(2), stage.report.succeeded_at_ms) == ([1, 2], None)
-    stage.table.receipts["key 1"], stage.proof = (1,), _PROOF
-    assert (stage.rounds(), stage.table.receipts) == ([], {})
+    stage.publish(_row(1))
+    stage.table.queued = QueuedPosition(WalPosition(9), 1)
+    assert stage.rounds() == []
+
+
+def _after_a_sweep(proof=_PROOF, settings=_QUEUED):
+    stage = _Stage([], proof, settings=settings)
+    stage.cleaner.step()
+    return stage
+
+
+def test_the_queue_spares_the_listing_until_a_sweep_is_due():
+    stage = _after_a_sweep()
+    stage.publish(_row(1))
+    stage.table.rows[(2,)] = _row(2, is_sent=True)
+    assert (stage.rounds(2), stage.table.listings, stage.table.queue) == ([2], 1, set())
+    stage.clock.now_ms += SWEEP_MS
+    assert stage.rounds() == []
+
+
+@pytest.mark.parametrize("change", [{"key": "rewritten"}, _BILLING], ids=["payload", "topic"])
+def test_an_entry_proves_no_row_that_differs_from_its_event(change):
+    stage = _after_a_sweep()
+    stage.publish(_row(1))
+    stage.table.rows[(1,)] = _row(1, numbers=(), **change)
+    stage.clock.now_ms += SWEEP_MS
+    assert (stage.rounds(2), stage.report.kept) == ([1], {"unproven": 1})
+
+
+def test_the_number_of_a_listed_row_does_not_prove_an_equal_row_that_was_discarded():
+    stage = _Stage([_row(1)], replace(_PROOF, discarded={"a": {2}}), settings=_QUEUED)
+    stage.publish(equal := _row(2, key="key 1", **_BILLING), time_ms=2**60)
+    stage.table.rows[(2,)] = equal._replace(numbers=(1,))
+    assert 2 in stage.rounds(2)
+
+
+def test_the_entry_of_a_parked_row_outlasts_its_rounds():
+    stage = _after_a_sweep(replace(_PROOF, parked={"a"}))
+    stage.publish(_row(1))
+    for _ in range(3):
+        assert stage.rounds() == [1]
+        stage.clock.now_ms += RETRY_MS
+    stage.proof = _PROOF
+    assert stage.rounds(2) == []
+
+
+def test_the_entry_of_a_young_row_waits_for_that_row():
+    stage = _after_a_sweep()
+    stage.publish(_row(1, is_old=False, time_ms=2**50))
+    assert (stage.rounds(), [bundle.time_ms for bundle in stage.table.queue]) == ([1], [2**50])
+
+
+def test_only_a_sweep_deletes_a_tombstone():
+    stage = _after_a_sweep(replace(_PROOF, has_tombstones=True))
+    stage.publish(_row(1, has_null_payload=True))
+    assert (stage.rounds(), stage.table.listings) == ([1], 1)
+    assert (stage.rounds(), stage.table.listings) == ([], 2)
+
+
+def test_marking_deletes_nothing_and_has_its_own_count():
+    stage = _after_a_sweep(settings=replace(_QUEUED, marks=True))
+    stage.publish(_row(1))
+    stage.rounds()
+    assert (len(stage.table.marked), stage.table.statements) == (1, 0)
+    assert (stage.report.marked, stage.report.deleted) == (1, 0)
 
 
 def test_a_listed_row_is_judged_again_before_it_is_deleted():
     stage = _Stage([_row(1)])
     stage.rounds()
-    table = stage.table
-    table.rows[(2,)], table.receipts["key 2"] = _row(2), (2,)
+    stage.table.rows[(2,)] = _row(2)
     stage.cleaner.step()
     stage.proof = replace(_PROOF, parked={"a"})
     assert stage.rounds() == [2]
@@ -248,8 +329,9 @@ def test_kept_rows_do_not_fill_the_listing(monkeypatch, why):
 
 @pytest.mark.parametrize(("starts_now", "level"), [(False, "warning"), (True, "info")])
 def test_rows_without_proof_are_a_warning_unless_the_start_explains_them(starts_now, level):
+    settings = CleanUpSettings(starts_now=starts_now)
     with capture_logs() as logs:
-        _Stage([_row(1, numbers=()), _row(2, tags=())], starts_now=starts_now).rounds(2)
+        _Stage([_row(1, numbers=()), _row(2, tags=())], settings=settings).rounds(2)
     kept = [line for line in logs if line["event"] == "unread_rows_kept"]
     assert [(line["log_level"], line["first"]) for line in kept] == [(level, ["1"])]
 
@@ -278,15 +360,15 @@ def test_a_failure_is_reported_and_a_successor_continues_the_report():
     assert sum(rows for _, rows in stage.observed) == 3
 
 
-def test_an_orphaned_receipt_is_deleted_only_a_period_after_the_cursors_have_passed_it():
-    stage = _Stage([], replace(_PROOF, passed=range(2)))
-    stage.table.receipts = {"gone": (1,), "not yet visible": (2,)}
-    stage.rounds(2)
-    assert len(stage.table.receipts) == 2
-    stage.proof = _PROOF
-    stage.clock.now_ms += ORPHANS_PERIOD_MS
+def test_an_entry_without_a_row_gets_one_more_try():
+    stage = _after_a_sweep()
+    stage.publish(_row(1), _row(2))
+    not_yet_visible = stage.table.rows.pop((1,))
+    del stage.table.rows[(2,)]
     stage.rounds()
-    assert list(stage.table.receipts) == ["not yet visible"]
+    stage.table.rows[(1,)] = not_yet_visible
+    stage.clock.now_ms += RETRY_MS
+    assert (stage.rounds(), stage.table.queue) == ([], set())
 
 
 @pytest.mark.parametrize(("backlog_ms", "rested_ms"), [(0, 0), (5_000, 6_000), (10**9, 60_000)])
@@ -299,7 +381,7 @@ def test_it_gives_way_to_a_backlog_but_not_for_ever(backlog_ms, rested_ms):
 
 @pytest.mark.parametrize(("rows", "requests"), [(2, 0), (3, 2)])
 def test_idle_cursors_are_hurried_only_for_many_rows(monkeypatch, rows, requests):
-    monkeypatch.setattr(schedule, "_HURRIED_ROWS", 3)
+    monkeypatch.setattr(schedule, "BUSY_ROWS", 3)
     made = []
     stage = _Stage([_row(n) for n in range(1, rows + 1)], request_commits=lambda: made.append(1))
     stage.table.lsn = 5
@@ -314,7 +396,7 @@ def test_idle_cursors_are_hurried_for_the_last_rows_of_a_backlog(monkeypatch):
 
 
 def test_cursors_that_stand_still_are_read_ever_less_often(monkeypatch):
-    monkeypatch.setattr(schedule, "_HURRIED_ROWS", 1)
+    monkeypatch.setattr(schedule, "BUSY_ROWS", 1)
     stage, pauses = _Stage([_row(1)]), []
     stage.table.lsn = 5
     for _ in range(40):

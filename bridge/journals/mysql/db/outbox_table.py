@@ -1,14 +1,12 @@
-"""Count the marked rows of an outbox table in MySQL or MariaDB, and delete its published ones."""
+"""Count the marked rows of an outbox table in MySQL or MariaDB, and clean up the others."""
 
 import json
-from base64 import b64encode
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from hashlib import sha256
 from itertools import chain
-from typing import Any
-
-from pydantic_core import to_json
+from typing import Any, Final
 
 from bridge.core.clean_up import OldRow
 from bridge.core.model.gtids import GtidState
@@ -25,7 +23,7 @@ from bridge.journals.mysql.db.catalog import (
     columns,
     key_index,
 )
-from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal
+from bridge.journals.mysql.db.column_sql import RowExpressions, literal
 from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import LockWaitError, MysqlSession, connect
@@ -36,15 +34,16 @@ from bridge.journals.mysql.db.variants import variant, variant_key
 from bridge.journals.ports.outbox_table import Marks
 from bridge.journals.ports.risks import Risk
 from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.mark_values import MarkKind
 from bridge.journals.shared.messages import cascading_clean_up
 from bridge.journals.shared.outbox_table import (
     BLOCK_ROWS,
     EVENT_ROWS,
-    RECEIPT_PREFIX,
+    INTEGER_ID,
+    TEXT_ID,
     UNMARKED,
-    ListedRow,
+    UUID_ID,
     SqlOutboxTable,
-    warn_of_no_receipts,
     whole_row,
 )
 from bridge.journals.shared.rows.mapper import distinct_tags
@@ -54,35 +53,41 @@ from bridge.layouts import reference
 __all__ = ["MysqlOutboxTable", "no_primary_key"]
 
 _FILE = "outbox_table"
-_DELETIONS = ("delete_logged_rows", "delete_copied_rows")
-_STATEMENT_BYTES = 524_288
-_SENT_KEY = fragment("event_key", event_id="sent.event_id", id="sent.id", digest="sent.digest")
 _NO_PROCESS = 1227
 _DENIED = 1142
+
+_INDEXED_IDS: Final[Mapping[str, re.Pattern[str]]] = {
+    **dict.fromkeys(INTEGER_TYPES, INTEGER_ID),
+    **dict.fromkeys(("char", "varchar", "text"), TEXT_ID),
+    "uuid": UUID_ID,
+}
+_MARK_KINDS: Final[Mapping[str, MarkKind]] = {
+    **dict.fromkeys(("bit", "tinyint", "smallint", "mediumint"), "flag"),
+    "int": "int",
+    "bigint": "bigint",
+    "decimal": "bigint",
+    "date": "local_time",
+    "datetime": "local_time",
+    "timestamp": "utc_time",
+}
 
 
 def no_primary_key(table: str) -> SetupError:
     """Return the error for a table that cannot be cleaned up."""
     return SetupError(
         f"table {table} has no primary key, so deleting a row would lock all others",
-        "add one, or remove `delete_after_ms`",
+        "add one, or remove `delete_after_ms` or `mark_sent`",
         code="journal-unfit",
     )
 
 
 def _reader(table: MysqlTable) -> dict[str, object]:
     app, journal = table.reader or ("", "")
-    return {"app": app, "journal": journal, "receipt": RECEIPT_PREFIX}
+    return {"app": app, "journal": journal}
 
 
-def _encoded(values: Sequence[object], step: int = BLOCK_ROWS) -> Iterator[str]:
-    """Yield JSON arrays that fit in a statement; in Base64, which needs no escaping."""
-    for at in range(0, len(values), step):
-        text = to_json(block := values[at : at + step])
-        if len(text) > _STATEMENT_BYTES and step > 1:
-            yield from _encoded(block, step // 2)
-        else:
-            yield b64encode(text).decode()
+def _hashed(texts: Sequence[str]) -> list[str]:
+    return [sha256(text.encode(errors="replace")).hexdigest() for text in texts]
 
 
 def _with_texts(raw: RawRow) -> RawRow:
@@ -120,6 +125,9 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         self._table = table = target.table
         self._logged = logged
         self._has_trigger = has_trigger
+        self._statements: dict[str, str] = {}
+        self._columns: Mapping[str, MysqlColumn] = {}
+        self._indexed: set[str] | None = None
         super().__init__(
             MysqlState(target.relay, table.table),
             MysqlState(table.reader or ("", table.table), table.table),
@@ -171,14 +179,38 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             yield [whole_row(_with_texts(raw), make, max_bytes) for raw in block]
 
     def old_rows(self, limit: int) -> Iterator[OldRow]:
-        statement = self._statement("old_logged_rows" if self._reads_log else "old_copied_rows")
-        params = _reader(self._table) | self._parameters() | {"limit": limit}
-        blocks = self._connected().blocks(statement, BLOCK_ROWS, params)
-        for row in chain.from_iterable(blocks):
-            *primary_key, copy_id, digest, event_id, pid, tags, is_sent, is_null, numbers = row
-            texts = decoded(event_id), decoded(pid), decoded(tags)
-            listed = ListedRow(digest, *texts, is_sent, is_null, numbers)
-            yield self._old_row((tuple(primary_key), copy_id), listed)
+        self._forget_catalog()
+        return super().old_rows(limit)
+
+    def _listing(self, name: str, **params: Any) -> Iterator[Sequence[Any]]:
+        if name == "rows_by_id":
+            params["ids"] = self._id_values(params["ids"])
+        statement, named = self._statement(name), _reader(self._table) | params
+        for row in chain.from_iterable(self._connected().blocks(statement, BLOCK_ROWS, named)):
+            *primary_key, copy_id, key, event_id, id_, tags, sent, null, time, old, number = row
+            texts = decoded(event_id), decoded(id_), decoded(tags)
+            yield (tuple(primary_key), copy_id), key, *texts, sent, null, time, old, number
+
+    def _indexed_ids(self) -> re.Pattern[str] | None:
+        if self._indexed is None:
+            found = self._rows("indexed_columns", table=self._table.table)
+            self._indexed = {str(name).lower() for (name,) in found}
+        name = (self._layout.identity or "").lower()
+        if name not in self._indexed:
+            return None
+        column = self._known_columns()[name]
+        return UUID_ID if column.is_binary_uuid else _INDEXED_IDS.get(column.kind)
+
+    def _id_values(self, event_ids: Sequence[str]) -> Sequence[object]:
+        """Convert event ids to the type of their column, or the server would not use its index."""
+        column = self._known_columns()[self._layout.identity or ""]
+        if column.is_binary_uuid:
+            return [bytes.fromhex(event_id.replace("-", "")) for event_id in event_ids]
+        return list(map(int, event_ids)) if column.kind in INTEGER_TYPES else event_ids
+
+    def _mark_kind(self) -> MarkKind:
+        column = self._known_columns().get(self._layout.sent.column if self._layout.sent else "")
+        return _MARK_KINDS.get(column.kind if column else "", "text")
 
     def head(self, rows: Sequence[OldRow]) -> Position:
         session = self._connected()
@@ -212,48 +244,37 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         remedy = "run `bridge init --relay-role` with this user, or grant it PROCESS on *.*"
         return [Risk("cascading-clean-up", what, remedy)]
 
-    def delete(self, rows: Sequence[OldRow]) -> int | None:
-        name = "delete_logged_rows" if self._reads_log else "delete_copied_rows"
-        statement = self._statement(name)
-        if not rows:  # only tries the privileges
-            statement = f"DELETE FROM {quoted(self._table.table)} WHERE FALSE"
-        primary_keys = [primary_key for primary_key, _ in (row.location for row in rows)]
-        params = {"primary_keys": primary_keys, "keys": [row.key for row in rows]}
-        return self._delete(statement, params)
+    def _change(self, name: str, rows: Sequence[OldRow], **params: Any) -> int | None:
+        if name == "mark" and self._mark_kind() == "flag":
+            params["mark"] = int(params["mark"])  # a BIT would take the bits of a string
+        if rows:
+            params["primary_keys"] = [key for key, _ in (row.location for row in rows)]
+            params["keys"] = [row.key for row in rows]
+        else:  # only tries the privileges
+            width = sum(column.is_primary for column in self._known_columns().values())
+            params |= {"primary_keys": [(None,) * width], "keys": [None]}
+        source = "logged" if self._reads_log else "copied"
+        return self._without_waiting(self._statement(f"{name}_{source}_rows"), params)
 
-    def _delete(self, statement: str, params: Mapping[str, object]) -> int | None:
+    def unlist(self, entries: Sequence[str]) -> None:
+        if self._reads_log:
+            params = _reader(self._table) | {"entries": json.dumps(entries)}
+            self._without_waiting(self._statement("unlist"), params)
+
+    def _without_waiting(self, statement: str, params: Mapping[str, object]) -> int | None:
         self._connected().rows(load(_FILE, "no_lock_wait"))
         with suppress(LockWaitError, DeadlockError):
             return self._connected().changed(statement, params)
         return None
 
-    def _encode(self, *columns: Sequence[Any]) -> list[str]:
-        event_ids, ids, payloads, numbers = columns
-        digests = [None if data is None else sha256(data).hexdigest() for data in payloads]
-        return list(_encoded(list(zip(event_ids, ids, digests, numbers, strict=True))))
-
-    def _add(self, name: str, encoded: list[str], prefix: str) -> None:
-        try:
-            for events in encoded:
-                sent = load(_FILE, "sent").format(events=events)
-                statement = load(_FILE, name).format(sent_key=_SENT_KEY, sent=sent)
-                self._connected().rows(statement, _reader(self._table) | {"prefix": prefix})
-        except BridgeError as e:
-            if e.code != "database-privilege":
-                raise
-            warn_of_no_receipts(self._table.table, e.what)
-
-    def orphans(self, up_to: int, limit: int) -> Sequence[str]:
-        if not self._rows("has_orphans")[0][0]:
-            return ()
-        return [key for (key,) in self._rows("orphans", up_to=up_to, limit=limit)]
-
-    def _delete_entries(self, entries: Sequence[str]) -> None:
-        params = _reader(self._table) | {"entries": json.dumps(entries)}
-        self._delete(self._statement("delete_receipts"), params)
-
-    def _receipts(self, keys: Sequence[str]) -> Sequence[tuple[Any, ...]]:
-        return self._rows("receipts", keys=json.dumps(keys))
+    def _digests(
+        self, event_ids: Sequence[str], ids: Sequence[str], payloads: Sequence[bytes | None]
+    ) -> list[str]:
+        """See `event_key` in `source.sql`. A wrong digest only keeps its row in the table."""
+        ends = ["" if data is None else "/" + sha256(data).hexdigest() for data in payloads]
+        parts = zip(_hashed(event_ids), _hashed(ids), ends, strict=True)
+        joined = [f"{event_id}/{id_}{end}" for event_id, id_, end in parts]
+        return [digest[:32].upper() for digest in _hashed(joined)]
 
     def _highest_copied(self, position: Position) -> int:
         read = position.highest if isinstance(position, GapsPosition) else 0
@@ -264,9 +285,27 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         return self._connected().rows(self._statement(name), _reader(self._table) | params)
 
     def _statement(self, name: str) -> str:
+        if "{" not in (text := load(_FILE, name)):
+            return text
+        if name not in self._statements:
+            self._statements[name] = self._composed(name)
+        return self._statements[name]
+
+    def _known_columns(self) -> Mapping[str, MysqlColumn]:
+        """Return the columns as of the last listing, since asking costs more than a round's rows.
+
+        An outdated expression gives another digest, so it deletes nothing.
+        """
+        self._columns = self._columns or columns(self._connected(), self._table.table)
+        return self._columns
+
+    def _forget_catalog(self) -> None:
+        self._statements, self._columns, self._indexed = {}, {}, None
+
+    def _composed(self, name: str) -> str:
         """Fill in the placeholders that the head of `outbox_table.sql` describes."""
-        session, table = self._connected(), self._table.table
-        found = columns(session, table)
+        session, table, layout = self._connected(), self._table.table, self._layout
+        found = self._known_columns()
         row = self._row(found)
         if not (
             primary := [row.column(name) for name, column in found.items() if column.is_primary]
@@ -285,16 +324,21 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             "is_sent": row.is_sent,
             "payload": row.payload,
             "is_event": row.is_event,
+            "is_wanted": row.is_new_event if self._table.mark_sent else row.is_event,
+            "time": row.event_time,
+            "id_column": row.column(layout.identity or ""),
+            "mark_column": row.column(layout.sent.column if layout.sent else ""),
             "is_old": self._is_old(row),
             "time_column": f"raw.{quoted(reference(self._table.layout.timestamp or '').column)}",
             "collation": exact_collation(session),
         }
-        if name in _DELETIONS:
-            parts["deleted_from"] = self._deleted_from(found, parts)
+        parts["listed"] = load(_FILE, "listed").format(**parts)
+        if "{changed}" in load(_FILE, name):
+            parts["changed"] = self._changed(found, parts)
         number = load(_FILE, "backfill_number" if self._reads_log else "copied_number")
         return load(_FILE, name).format(number=number.format(**parts), **parts)
 
-    def _deleted_from(self, found: Mapping[str, MysqlColumn], parts: Mapping[str, str]) -> str:
+    def _changed(self, found: Mapping[str, MysqlColumn], parts: Mapping[str, str]) -> str:
         session = self._connected()
         index = key_index(session, self._table.table, found) or "PRIMARY"
         locked = (f"locked.{quoted(name)}" for name, column in found.items() if column.is_primary)
@@ -317,6 +361,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         return connect(self._url, f"working on the rows of {self._table.table}")
 
     def _prepare(self, session: MysqlSession, /) -> None:
+        self._forget_catalog()
         # A listing locks the table until its last row is sent.
         session.rows(f"SET SESSION net_write_timeout = {FROZEN_S}")
         if not session.value(load(_FILE, "logs_statements")):  # that format refuses the level

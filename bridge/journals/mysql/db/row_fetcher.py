@@ -12,7 +12,6 @@ from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import INLINE_BYTES, MysqlStatements, load
 from bridge.journals.mysql.db.table import BEFORE_TABLE, MysqlTable
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.outbox_table import RECEIPT_PREFIX
 from bridge.journals.shared.rows.mapper import RowMaker
 from bridge.journals.shared.rows.page_builder import Content, take_columns, take_page
 from bridge.journals.shared.rows.raw import (
@@ -36,7 +35,7 @@ def reading_statements(
     keyed = table.has_keys
     if table.reader is not None and table.is_unnumbered:  # an empty list spares scans of the table
         app, journal = table.reader
-        named = {"app": app, "journal": journal, "receipt": RECEIPT_PREFIX}
+        named = {"app": app, "journal": journal}
         keyed = engine_of(session, BEFORE_TABLE) is not None and bool(
             session.value(load("binlog", "has_before"), named)
         )

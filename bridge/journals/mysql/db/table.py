@@ -13,6 +13,7 @@ __all__ = [
     "KEYS_TABLE",
     "OUTBOX",
     "PURGED_TABLE",
+    "QUEUE_TABLE",
     "STATE_TABLE",
     "TAGS_TABLE",
     "TAG_TRIGGER",
@@ -24,6 +25,7 @@ OUTBOX = "bridge_outbox"
 BEFORE_TABLE = "bridge_before"
 KEYS_TABLE = "bridge_keys"
 PURGED_TABLE = "bridge_purged"
+QUEUE_TABLE = "bridge_queue"
 STATE_TABLE = "bridge_state"
 TAGS_TABLE = "bridge_tags"
 INSERT_TRIGGER = "bridge_outbox_copy"
@@ -44,6 +46,7 @@ class MysqlTable:
         reader: the (app, journal) that reads the binary log; None: rows are read by id.
         columns: replaces the built-in layout `layout_name`; read `layout` instead.
         delete_after_ms: the age at which the relay deletes published rows; None: it deletes none.
+        mark_sent: the relay sets the `sent` mark of published rows.
 
     Raises:
         ConfigError: `install` or `table` does not fit the layout.
@@ -55,6 +58,12 @@ class MysqlTable:
     reader: tuple[str, str] | None = None
     columns: Layout | None = None
     delete_after_ms: int | None = None
+    mark_sent: bool = False
+
+    @property
+    def cleans_up(self) -> bool:
+        """Whether the relay deletes or marks the rows that it has published."""
+        return self.delete_after_ms is not None or self.mark_sent
 
     def __post_init__(self) -> None:
         if self.install != (None if self.layout.is_own or self.reader else "outbox"):

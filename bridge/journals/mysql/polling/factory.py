@@ -28,6 +28,7 @@ def table_of(target: Target) -> MysqlTable:
         reader,
         journal.effective_layout,
         journal.delete_after_ms,
+        journal.mark_sent,
     )
 
 

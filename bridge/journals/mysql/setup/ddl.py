@@ -14,6 +14,7 @@ from bridge.journals.mysql.db.table import (
     KEYS_TABLE,
     OUTBOX,
     PURGED_TABLE,
+    QUEUE_TABLE,
     STATE_TABLE,
     TAGS_TABLE,
     MysqlTable,
@@ -65,6 +66,7 @@ class Ddl:
         needed = {
             "state": True,
             "before": table.reader is not None,
+            "queue": table.reader is not None,
             "events": table.layout.is_own,
             "outbox": table.install is not None,
             "purged": table.install is not None,
@@ -118,11 +120,13 @@ class Ddl:
         return steps
 
     def drop_backfill_list(self) -> list[str]:
-        """Return the statements that delete a binlog reader's backfill keys, for display."""
+        """Return the statements that delete a binlog reader's backfill and queue, for display."""
         app, journal = self._table.reader or ("", "")
         return [
             f"DELETE FROM {BEFORE_TABLE} WHERE app = '{app}' AND journal = '{journal}'",
             f"{load('binlog', 'drop_before')} -- only if it is empty",
+            f"DELETE FROM {QUEUE_TABLE} WHERE app = '{app}' AND journal = '{journal}'",
+            f"{load('outbox_table', 'drop_queue')} -- only if it is empty",
         ]
 
     def grants(self, account: str | None) -> list[MysqlStep]:
@@ -163,10 +167,12 @@ class Ddl:
         state = (quoted(STATE_TABLE), _STATE_PRIVILEGES)
         clean_up = [] if table.delete_after_ms is None else [(quoted(table.table), "DELETE")]
         if table.install is None:
-            # For receipts, and for the list of a re-anchoring.
+            # For the clean-up, and for the list of a re-anchoring.
             on_before = "SELECT, INSERT, DELETE" if table.is_outbox_from_log else "SELECT"
-            before = [(quoted(BEFORE_TABLE), on_before)] if table.reader else []
-            return [(quoted(table.table), "SELECT"), state, *before, *clean_up]
+            own = [(quoted(BEFORE_TABLE), on_before)] if table.reader else []
+            own += [(quoted(QUEUE_TABLE), on_before)] if table.cleans_up else []
+            marking = [(quoted(table.table), "UPDATE")] if table.mark_sent else []
+            return [(quoted(table.table), "SELECT"), state, *own, *clean_up, *marking]
         # Without TRIGGER the relay could not see whether the trigger is there.
         journals = [(quoted(name), "SELECT, TRIGGER") for name in table.triggers.values()]
         outbox = (quoted(table.read_table), "SELECT, DELETE")
@@ -174,6 +180,13 @@ class Ddl:
         keys = [(quoted(KEYS_TABLE), "SELECT, DELETE")] if table.has_keys else []
         purged = (quoted(PURGED_TABLE), "SELECT, INSERT, UPDATE" + ", DELETE" * table.is_unnumbered)
         return [*journals, *tags, *keys, outbox, purged, state, *clean_up]
+
+    def updated_columns(self) -> dict[str, str]:
+        """Return for each quoted table one of the columns that a relay may update."""
+        found = {quoted(STATE_TABLE): "`value`", quoted(PURGED_TABLE): "last_nr"}
+        if (sent := self._table.layout.sent) is not None:
+            found[quoted(self._table.table)] = quoted(sent.column)
+        return found
 
     def _own(self, name: str) -> MysqlStep:
         return MysqlStep(self.statements.get("bridge", name))

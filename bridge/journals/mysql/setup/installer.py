@@ -13,7 +13,7 @@ from bridge.journals.mysql.db.required_columns import has_unique_key
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import load
-from bridge.journals.mysql.db.table import BEFORE_TABLE, STATE_TABLE, MysqlTable
+from bridge.journals.mysql.db.table import BEFORE_TABLE, QUEUE_TABLE, STATE_TABLE, MysqlTable
 from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep
 from bridge.journals.mysql.setup.definer import Definer
 from bridge.journals.mysql.setup.inspect import check_primary, inspect, preconditions
@@ -90,6 +90,9 @@ class MysqlInstaller(Installer):
                 BinlogStart(session, self._url, self._table, ddl.statements).forget()
                 if session.value(load("binlog", "before_is_empty")):
                     session.rows(load("binlog", "drop_before"))
+            has_queue = self._table.reader is not None and engine_of(session, QUEUE_TABLE)
+            if has_queue and session.value(load("outbox_table", "queue_is_empty")):
+                session.rows(load("outbox_table", "drop_queue"))
             self._execute(session, ddl.delete_relay_state(self._relay))
             if session.value(load("state", "is_empty")):
                 self._execute(session, [ddl.drop_state()])
@@ -172,7 +175,7 @@ class MysqlInstaller(Installer):
         refuse(check_primary(session))
         refuse(preconditions(session, table))
         found = columns(session, table.table)
-        if table.delete_after_ms is not None and not key_index(session, table.table, found):
+        if table.cleans_up and not key_index(session, table.table, found):
             raise no_primary_key(table.table)
         refuse(check_dump(session, self._url, table) if table.reader else ())
         # Only a warning: the relay may be another user, who is granted its privileges by hand.

@@ -6,7 +6,7 @@ from typing import Final
 from bridge.errors import SetupError
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
-from bridge.journals.mysql.db.table import PURGED_TABLE, STATE_TABLE, MysqlTable, quoted
+from bridge.journals.mysql.db.table import QUEUE_TABLE, STATE_TABLE, MysqlTable, quoted
 from bridge.journals.mysql.setup.ddl import Ddl
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.shared.messages import warn_of_risks
@@ -14,7 +14,6 @@ from bridge.journals.shared.messages import warn_of_risks
 __all__ = ["check_privileges", "check_temporary_tables", "grant"]
 
 _DENIED: Final = frozenset({1044, 1045, 1142, 1143, 1227})
-_UPDATED: Final = {quoted(STATE_TABLE): "`value`", quoted(PURGED_TABLE): "last_nr"}
 _INIT: Final = "run `bridge init --relay-role` with this user"
 
 
@@ -37,15 +36,18 @@ def grant(session: MysqlSession, ddl: Ddl, account: str | None) -> None:
 
 def check_privileges(session: MysqlSession, ddl: Ddl) -> Iterator[Finding]:
     """Try each privilege on the installed tables as the current user."""
+    updated = ddl.updated_columns()
     for name, privileges in ddl.table_privileges():
         for privilege in privileges.split(", "):
             if privilege == "TRIGGER":  # without it, the inspection finds no trigger
                 continue
-            trial = load("trials", privilege).format(table=name, column=_UPDATED.get(name))
+            trial = load("trials", privilege).format(table=name, column=updated.get(name))
             if session.refusal(trial, _DENIED) is None:
                 continue
             what = f"the relay's user lacks {privilege} on {name.replace('%%', '%')}"
-            if privilege == "SELECT" or name == quoted(STATE_TABLE):
+            if name == quoted(QUEUE_TABLE):
+                yield warning(f"{what}: published rows are not cleaned up", _INIT)
+            elif privilege == "SELECT" or name == quoted(STATE_TABLE):
                 yield error(what, _INIT, code="database-privilege")
             else:
                 yield warning(f"{what}: published rows stay in the copy table, which grows", _INIT)

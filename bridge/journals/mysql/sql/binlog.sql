@@ -118,9 +118,7 @@ DELETE FROM bridge_before
 WHERE app = %(app)s AND journal = %(journal)s AND persistence_id IN %(keys)s
 
 -- name: has_before
--- Receipts sort after the digests of the backfill.
-SELECT EXISTS (SELECT 1 FROM bridge_before
-               WHERE app = %(app)s AND journal = %(journal)s AND persistence_id < %(receipt)s)
+SELECT EXISTS (SELECT 1 FROM bridge_before WHERE app = %(app)s AND journal = %(journal)s)
 
 -- name: highest_before
 SELECT persistence_id, MAX(sequence_nr) FROM bridge_before

@@ -70,6 +70,17 @@ CREATE TABLE IF NOT EXISTS bridge_before (
   PRIMARY KEY (app, journal, persistence_id, sequence_nr)
 ) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE {collation}
 
+-- name: create_queue
+-- The published events whose rows the clean-up has yet to delete or mark, in bundles.
+CREATE TABLE IF NOT EXISTS bridge_queue (
+  app     VARCHAR(64) NOT NULL,
+  journal VARCHAR(64) NOT NULL,
+  time_ms BIGINT      NOT NULL,
+  id      CHAR(32)    NOT NULL,
+  entries LONGTEXT    NOT NULL,
+  PRIMARY KEY (app, journal, time_ms, id)
+) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE {collation}
+
 -- name: create_state
 -- Relay state kept in the journal's own database, so that a restored copy can be detected.
 CREATE TABLE IF NOT EXISTS bridge_state (

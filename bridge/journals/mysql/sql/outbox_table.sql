@@ -1,19 +1,24 @@
 -- Statements on the application's outbox table {journal_table}. Most other placeholders are the layout's
 -- expressions on the row `raw`. {event_key} is the row's digest, and {key} the same in hex. {number} is
 -- `copied_number` with a trigger, else `backfill_number`. LIMIT 1 keeps a subquery an index lookup.
+-- {listed} is the fragment of that name.
 
 -- name: delete_logged_rows
--- Only this statement and the next delete the application's rows. The digest distinguishes a listed row
--- from one that has got its primary key since. {deleted_from} is one of the two statements after these.
-DELETE raw FROM {deleted_from}
+-- Only this statement and the next two change the application's rows. The digest distinguishes a listed row
+-- from one that has got its primary key since. {changed} is one of the two statements after these.
+DELETE raw FROM {changed}
 WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s
 
 -- name: delete_copied_rows
 -- The trigger does not copy a row that repeats a digest, and records {repeat_key}. Such a row stays.
-DELETE raw FROM {deleted_from}
+DELETE raw FROM {changed}
 WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s
   AND ({is_sent}
        OR (SELECT TRUE FROM bridge_keys AS repeated WHERE repeated.event_key = {repeat_key} LIMIT 1) IS NULL)
+
+-- name: mark_logged_rows
+UPDATE {changed} SET {mark_column} = %(mark)s
+WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s
 
 -- name: table_by_key
 -- MariaDB fails at once at a locked row, because `no_lock_wait` allows no wait.
@@ -59,22 +64,32 @@ AND {column} > '1970-01-02' AND {time} < UNIX_TIMESTAMP(NOW(6)) * 1000 - %(age_m
 -- name: row_without_time
 SELECT TRUE FROM {journal_table} AS raw WHERE {time_column} IS NULL AND {is_event} LIMIT 1
 
--- name: old_logged_rows
+-- name: listed
 -- A payload that is NULL or JSON's null may be a tombstone.
-SELECT {primary_key}, NULL, {key}, CONVERT(LEFT({event_id}, 100) USING binary),
-       CONVERT({id} USING binary), LEFT(CONVERT({tags} USING binary), 65536), {is_sent},
-       COALESCE(CONVERT({payload} USING binary) = 'null', TRUE),
-       COALESCE((SELECT GROUP_CONCAT(-noted.sequence_nr) FROM bridge_before AS noted
-                 WHERE noted.app = %(app)s AND noted.journal = %(journal)s
-                   AND noted.persistence_id = CONCAT(%(receipt)s, {key}) COLLATE {collation}), {number})
-FROM {journal_table} AS raw WHERE {is_event} AND {is_old} LIMIT %(limit)s
+{key}, CONVERT(LEFT({event_id}, 100) USING binary),
+CONVERT({id} USING binary), LEFT(CONVERT({tags} USING binary), 65536), {is_sent},
+COALESCE(CONVERT({payload} USING binary) = 'null', TRUE), {time}, {is_old}
+
+-- name: old_logged_rows
+SELECT {primary_key}, NULL, {listed}, {number}
+FROM {journal_table} AS raw WHERE {is_wanted} AND {is_old} LIMIT %(limit)s
+
+-- name: rows_by_id
+SELECT {primary_key}, NULL, {listed}, NULL
+FROM {journal_table} AS raw WHERE {id_column} IN %(ids)s AND {is_wanted}
+
+-- name: rows_by_id_text
+SELECT {primary_key}, NULL, {listed}, NULL
+FROM {journal_table} AS raw WHERE CONVERT(LEFT({event_id}, 100) USING binary) IN %(ids)s AND {is_wanted}
+
+-- name: indexed_columns
+SELECT column_name FROM information_schema.statistics
+WHERE table_schema = DATABASE() AND table_name = %(table)s AND seq_in_index = 1 AND index_type <> 'FULLTEXT'
 
 -- name: old_copied_rows
 -- A copy's id is its key's number. Without a copy, a row is published or part of the backfill.
 -- A repeated row gets no number. Up to the number `unchecked`, repeats left no trace.
-SELECT {primary_key}, copied.ordering, {key}, CONVERT(LEFT({event_id}, 100) USING binary),
-       CONVERT({id} USING binary), LEFT(CONVERT({tags} USING binary), 65536), {is_sent},
-       COALESCE(CONVERT({payload} USING binary) = 'null', TRUE),
+SELECT {primary_key}, copied.ordering, {listed},
        IF((SELECT TRUE FROM bridge_keys AS repeated WHERE repeated.event_key = {repeat_key} LIMIT 1) IS NULL
           AND (known.number > %(unchecked)s OR CONVERT({event_id} USING utf8mb4) REGEXP %(uuid)s),
           known.number, NULL)
@@ -82,7 +97,7 @@ FROM {journal_table} AS raw
 LEFT JOIN bridge_keys AS further ON further.event_key = {variant_key}
 LEFT JOIN bridge_keys AS known ON known.event_key = COALESCE(further.event_key, {event_key})
 LEFT JOIN bridge_outbox AS copied ON copied.ordering = known.number
-WHERE {is_event} AND {is_old} LIMIT %(limit)s
+WHERE {is_wanted} AND {is_old} LIMIT %(limit)s
 
 -- name: copied_number
 COALESCE((SELECT known.number FROM bridge_keys AS known WHERE known.event_key = {variant_key} LIMIT 1),
@@ -92,16 +107,6 @@ COALESCE((SELECT known.number FROM bridge_keys AS known WHERE known.event_key = 
 (SELECT noted.sequence_nr FROM bridge_before AS noted
  WHERE noted.app = %(app)s AND noted.journal = %(journal)s
    AND noted.persistence_id = {key} COLLATE {collation} LIMIT 1)
-
--- name: receipts
--- The numbers of each digest: from its receipts, or else from the backfill.
-SELECT listed.digest, COALESCE(
-  (SELECT GROUP_CONCAT(-sequence_nr) FROM bridge_before WHERE app = %(app)s AND journal = %(journal)s
-   AND persistence_id = CONCAT(%(receipt)s, listed.digest) COLLATE {collation}),
-  (SELECT sequence_nr FROM bridge_before WHERE app = %(app)s AND journal = %(journal)s
-   AND persistence_id = listed.digest COLLATE {collation} LIMIT 1))
-FROM JSON_TABLE(%(keys)s, '$[*]'
-                COLUMNS (n FOR ORDINALITY, digest CHAR(32) CHARACTER SET utf8mb4 PATH '$')) AS listed
 
 -- name: shared_numbers
 -- The digest compares ids byte by byte, whatever their type and collation. MySQL 9.6 has only SHA2.
@@ -117,65 +122,51 @@ SELECT known.number FROM bridge_keys AS known
 WHERE NOT EXISTS (SELECT 1 FROM bridge_outbox WHERE ordering = known.number AND ordering > %(read)s)
 ORDER BY known.number DESC LIMIT 1
 
--- name: sent
--- Events of the binary log. `digest` is that of the payload.
-JSON_TABLE(CONVERT(FROM_BASE64('{events}') USING utf8mb4), '$[*]' COLUMNS (
-  event_id LONGTEXT CHARACTER SET utf8mb4 PATH '$[0]', id TEXT CHARACTER SET utf8mb4 PATH '$[1]',
-  digest VARCHAR(64) CHARACTER SET utf8mb4 PATH '$[2]', number BIGINT PATH '$[3]'))
+-- name: forget_queue
+DELETE FROM bridge_queue WHERE app = %(app)s AND journal = %(journal)s LIMIT 100
 
--- name: add_receipts
--- `bridge.journals.shared.outbox_table` explains the prefix and the negated number.
-INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)
-SELECT %(app)s, %(journal)s, CONCAT(%(receipt)s, HEX({sent_key})), -sent.number FROM {sent} AS sent
+-- name: queue_is_empty
+SELECT NOT EXISTS (SELECT 1 FROM bridge_queue)
 
--- name: add_bundles
--- Six digests fill the column. LIMIT computes them before the sort.
-INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)
-SELECT %(app)s, %(journal)s,
-       CONCAT_WS(' ', %(prefix)s, MIN(number), GROUP_CONCAT(HEX(event_key) ORDER BY number SEPARATOR ' ')),
-       -MIN(number)
-FROM (SELECT number, {sent_key} AS event_key FROM {sent} AS sent LIMIT 1000000) AS keyed GROUP BY number DIV 6
+-- name: drop_queue
+DROP TABLE IF EXISTS bridge_queue
+
+-- name: enqueue
+INSERT IGNORE INTO bridge_queue (app, journal, time_ms, id, entries)
+VALUES (%(app)s, %(journal)s, %(time_ms)s, %(id)s, %(text)s)
+
+-- name: store_durably
+-- No log is released by this value. If a crash undoes it, the events are only read once more.
+INSERT INTO bridge_state (app, journal, `key`, value) VALUES (%(app)s, %(journal)s, %(key)s, %(value)s)
+ON DUPLICATE KEY UPDATE value = %(value)s
 
 -- name: bundles
--- Those that are due by the database's clock, which also decides the age of the rows.
-SELECT persistence_id FROM bridge_before
-WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > %(after)s AND sequence_nr < 0
-  AND persistence_id < CONCAT('reads', LPAD(LEAST(UNIX_TIMESTAMP() + %(ahead_s)s, %(max_s)s), 10, '0'))
-                       COLLATE {collation}
-ORDER BY persistence_id LIMIT %(limit)s
+SELECT time_ms, id, entries FROM bridge_queue
+WHERE app = %(app)s AND journal = %(journal)s AND time_ms >= %(time_ms)s AND (time_ms > %(time_ms)s OR id > %(id)s)
+ORDER BY time_ms, id LIMIT %(limit)s
 
--- name: add_receipts_by_key
-INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)
-SELECT %(app)s, %(journal)s, CONCAT(%(receipt)s, digest), -number
-FROM JSON_TABLE(%(receipts)s, '$[*]' COLUMNS (number BIGINT PATH '$[0]',
-                                              digest CHAR(32) CHARACTER SET utf8mb4 PATH '$[1]')) AS sent
+-- name: due_bundles
+-- By the database's clock, which also decides the age of the rows.
+SELECT time_ms, id, entries FROM bridge_queue
+WHERE app = %(app)s AND journal = %(journal)s AND time_ms >= %(time_ms)s AND (time_ms > %(time_ms)s OR id > %(id)s)
+  AND time_ms < CAST(UNIX_TIMESTAMP(NOW(6)) * 1000 AS SIGNED) - %(age_ms)s
+ORDER BY time_ms, id LIMIT %(limit)s
 
--- name: first_of_backfill
--- A bare digest sorts before all receipts.
-SELECT persistence_id FROM bridge_before
-WHERE app = %(app)s AND journal = %(journal)s AND persistence_id < %(receipt)s LIMIT 1
+-- name: dequeue
+DELETE FROM bridge_queue WHERE app = %(app)s AND journal = %(journal)s AND time_ms IN %(times_ms)s AND id IN %(ids)s
 
--- name: delete_receipts
--- With an IN list, MariaDB may scan all receipts, and fail at one that is being written.
+-- name: listed_after
+SELECT persistence_id, sequence_nr FROM bridge_before
+WHERE app = %(app)s AND journal = %(journal)s AND persistence_id >= %(after)s
+  AND (persistence_id > %(after)s OR sequence_nr > %(number)s)
+ORDER BY persistence_id, sequence_nr LIMIT %(limit)s
+
+-- name: unlist
+-- With an IN list, MariaDB may scan all entries, and fail at one that is being written.
 DELETE noted
 FROM JSON_TABLE(%(entries)s, '$[*]' COLUMNS (entry VARCHAR(255) CHARACTER SET utf8mb4 PATH '$')) AS listed
 STRAIGHT_JOIN bridge_before AS noted FORCE INDEX (PRIMARY)
 WHERE noted.app = %(app)s AND noted.journal = %(journal)s AND noted.persistence_id = listed.entry COLLATE {collation}
-
--- name: has_orphans
--- A receipt or a bundle has one digest for each 33 characters.
-SELECT SUM(LENGTH(persistence_id) DIV 33) > (SELECT COUNT(*) FROM {journal_table})
-FROM (SELECT DISTINCT persistence_id FROM bridge_before
-      WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > %(receipt)s) AS entries
-
--- name: orphans
--- Unlike an anti join, this has no plan that scans the table once for each receipt.
-SELECT digest
-FROM (SELECT RIGHT(persistence_id, 32) AS digest, TRUE AS is_receipt FROM bridge_before
-      WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > %(receipt)s
-        AND persistence_id < 'reads' AND -sequence_nr <= %(up_to)s
-      UNION ALL SELECT {key} COLLATE {collation}, FALSE FROM {journal_table} AS raw) AS digests
-GROUP BY digest HAVING MIN(is_receipt) LIMIT %(limit)s
 
 -- name: cascades_mariadb
 -- InnoDB lists the foreign keys of all databases, but only to a user with PROCESS. Its names are file names.

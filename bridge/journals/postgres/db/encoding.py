@@ -4,6 +4,7 @@ The server fails a whole statement when it cannot convert one value to UTF-8. In
 the relay selects text as bytes and decodes it itself.
 """
 
+import codecs
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -13,7 +14,7 @@ from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.journals.shared.rows.mapper import RowMaker
 from bridge.journals.shared.rows.raw import CONTENT_TYPE, TEXTS, RawRow
 
-__all__ = ["VALID_TEXT", "client_codec", "decoding"]
+__all__ = ["VALID_TEXT", "client_codec", "decoding", "python_codec"]
 
 _SINGLE_BYTE: Final[Mapping[str, str]] = {
     "LATIN3": "iso8859-3",
@@ -45,6 +46,15 @@ _CODECS: Final[Mapping[str, str]] = {"SQL_ASCII": "utf-8", **_SINGLE_BYTE}
 def client_codec(conn: Connection[Any]) -> str | None:
     """Return the codec with which the relay decodes; None if the server converts."""
     return _CODECS.get(conn.info.parameter_status("server_encoding") or "")
+
+
+def python_codec(encoding: str) -> str:
+    """Return the codec for a server's encoding; UTF-8, which is right for ASCII, without one."""
+    name = _CODECS.get(encoding) or encoding.replace("WIN", "cp").replace("KOI8", "koi8_")
+    try:
+        return codecs.lookup(name).name
+    except LookupError:
+        return "utf-8"
 
 
 def decoding(make: RowMaker, codec: str, *, text_payload: bool) -> RowMaker:

@@ -1,9 +1,12 @@
-"""Count the marked rows of an outbox table in PostgreSQL, and delete its published ones."""
+"""Count the marked rows of an outbox table in PostgreSQL, and clean up its published ones."""
 
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from functools import cached_property
-from typing import Any
+from hashlib import sha256
+from json.encoder import encode_basestring
+from operator import add
+from typing import Any, Final
 
 from psycopg import Connection, IntegrityError, ServerCursor, errors, sql
 from psycopg.rows import TupleRow
@@ -18,35 +21,40 @@ from bridge.core.model.rows import JournalRow
 from bridge.errors import SetupError
 from bridge.journals.ports.outbox_table import Marks, RowRefusedError
 from bridge.journals.ports.risks import Risk
-from bridge.journals.postgres.db.byte_arrays import ByteArray, ByteArrayDumper
 from bridge.journals.postgres.db.connection import connect, database_errors, own_session
-from bridge.journals.postgres.db.home import located
+from bridge.journals.postgres.db.encoding import python_codec
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
-from bridge.journals.postgres.db.table import BEFORE_TABLE, PURGED_TABLE, JournalTable
+from bridge.journals.postgres.db.table import (
+    BEFORE_TABLE,
+    PURGED_TABLE,
+    QUEUE_TABLE,
+    STATE_TABLE,
+    JournalTable,
+)
 from bridge.journals.postgres.db.table_expressions import (
     application_rows,
     event_columns,
     event_id_text,
-    event_key,
     invalid_text,
     is_event,
+    is_new_event,
     is_sent,
     known_key,
-    stored_bytes,
     with_parameters,
 )
 from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.mark_values import MarkKind
 from bridge.journals.shared.messages import cascading_clean_up
 from bridge.journals.shared.outbox_table import (
     BLOCK_ROWS,
     EVENT_ROWS,
-    RECEIPT_PREFIX,
+    INTEGER_ID,
+    TEXT_ID,
     UNMARKED,
-    ListedRow,
+    UUID_ID,
     SqlOutboxTable,
-    warn_of_no_receipts,
     whole_row,
 )
 from bridge.journals.shared.rows.mapper import distinct_tags
@@ -57,29 +65,30 @@ __all__ = ["PostgresOutboxTable"]
 _FILE = "outbox_table"
 _TRUE = sql.SQL("true")
 
-_BUNDLE_BYTES = 759
-"""A row of 808 bytes has so many for its texts: the app, the journal and the bundle."""
-_BUNDLE_HEAD = 35
-_DIGEST_WIDTH = 33
+_INDEXED_IDS: Final[Mapping[str, re.Pattern[str]]] = {
+    **dict.fromkeys(("smallint", "integer", "bigint"), INTEGER_ID),
+    **dict.fromkeys(("text", "character varying", "character"), TEXT_ID),
+    "uuid": UUID_ID,
+}
+_MARK_KINDS: Final[Mapping[str, MarkKind]] = {
+    "boolean": "flag",
+    "bit": "flag",
+    "smallint": "flag",
+    "integer": "int",
+    "bigint": "bigint",
+    "numeric": "bigint",
+    "date": "local_time",
+    "timestamp without time zone": "local_time",
+    "timestamp with time zone": "utc_time",
+}
 
 _Conn = Connection[TupleRow]
 
 
-def _receipt_names(table: JournalTable) -> dict[str, sql.Composable]:
-    """Return the placeholders that find a reader's receipts, for a statement with parameters."""
-    app, reader = (with_parameters(sql.Literal(name)) for name in table.reader or ("", ""))
-    before, receipt = parameter_safe(table.home, BEFORE_TABLE), sql.Literal(RECEIPT_PREFIX)
-    return {"before": before, "app": app, "reader": reader, "receipt": receipt}
-
-
-def _bundle_size(table: JournalTable) -> dict[str, sql.Composable]:
-    """Return the width of a bundle of which ten fill a page exactly, and the digests that it holds.
-
-    Single receipts would later go to any gaps, and make the server log each of those pages.
-    """
-    width = _BUNDLE_BYTES - len("".join(table.reader or ()).encode())
-    digests = max(1, (width - _BUNDLE_HEAD) // _DIGEST_WIDTH)
-    return {"width": sql.Literal(width), "digests": sql.Literal(digests)}
+def _array(values: Sequence[str]) -> str:
+    """Return the text of an array. psycopg's own takes longer than the statement that it is for."""
+    escaped = "\0".join(values).replace("\\", "\\\\").replace('"', '\\"')
+    return '{"' + escaped.replace("\0", '","') + '"}' if values else "{}"
 
 
 def _marks(conn: _Conn, table: JournalTable, name: str = "marks") -> list[TupleRow]:
@@ -112,8 +121,8 @@ def _tags(conn: _Conn, table: JournalTable, row_limit: int) -> list[str]:
     return [text for (text,) in conn.execute(statement.encode())]
 
 
-def _delete(conn: _Conn, statement: str, params: dict[str, Any]) -> int | None:
-    """Return how many rows a statement has deleted; None if one is locked."""
+def _without_waiting(conn: _Conn, statement: str, params: dict[str, Any]) -> int | None:
+    """Return how many rows a statement has changed; None if one is locked."""
     with suppress(errors.LockNotAvailable), conn.transaction():
         conn.execute(load(_FILE)["settings"].encode())
         return conn.execute(statement, params).rowcount
@@ -132,6 +141,8 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             for owner in (target.relay, table.reader or ("", table.table))
         ]
         age_ms, reads_log = table.delete_after_ms or 0, table.reader is not None
+        self._codec: str | None = None
+        self._statements: dict[str, str] = {}
         own, installed = self._states
         super().__init__(own, installed, table.layout, age_ms, reads_log=reads_log)
 
@@ -159,15 +170,15 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             while block := cursor.fetchmany(EVENT_ROWS):
                 yield [whole_row(raw, queries.row_maker, max_bytes) for raw in block]
 
-    def old_rows(self, limit: int) -> Iterator[OldRow]:
-        name = "old_logged_rows" if self._reads_log else "old_copied_rows"
-        params = self._parameters() | {"limit": limit}
-        with self._session() as conn, conn.transaction(), ServerCursor(conn, "old_rows") as cursor:
+    def _listing(self, name: str, **params: Any) -> Iterator[Sequence[Any]]:
+        if "ids" in params:
+            params["ids"] = _array(params["ids"])
+        with self._session() as conn, conn.transaction(), ServerCursor(conn, "listing") as cursor:
             conn.execute("SET LOCAL cursor_tuple_fraction = 1")  # plan for all rows
             cursor.execute(self._statement(name), params)
             while block := cursor.fetchmany(BLOCK_ROWS):
-                for table_oid, ctid, xmin, *listed in block:
-                    yield self._old_row((table_oid, ctid, xmin), ListedRow(*listed))
+                for row in block:
+                    yield row[:3], *row[3:]
 
     def head(self, rows: Sequence[OldRow]) -> Position:  # noqa: ARG002
         if self._reads_log:
@@ -175,9 +186,7 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
         return WindowPosition(PgSnapshot.parse(self._rows("snapshot")[0][0]))
 
     def shared_numbers(self) -> IdRanges:
-        table = self._table
-        name = sql.Identifier(table.schema, table.table).as_string(None)
-        params = self._parameters() | {"table": name, "identity": table.layout.identity}
+        params = self._parameters() | {"table": self._name, "identity": self._layout.identity}
         return IdRanges.of([number for (number,) in self._rows("shared_numbers", **params)])
 
     def deletion_risks(self) -> Sequence[Risk]:
@@ -186,68 +195,65 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             found = conn.execute(load(_FILE)["cascades"], params).fetchall()
         return cascading_clean_up(self._table.display_name, found)
 
-    def delete(self, rows: Sequence[OldRow]) -> int | None:
-        locations = [row.location for row in rows]
-        params = {
-            "table_oids": [table_oid for table_oid, _, _ in locations],
-            "ctids": [ctid for _, ctid, _ in locations],
-            "xmins": [xmin for _, _, xmin in locations],
-        }
-        display_name = self._table.display_name
+    def _change(self, name: str, rows: Sequence[OldRow], **params: object) -> int | None:
+        for at, column in enumerate(("table_oids", "ctids", "xmins")):
+            params[column] = _array([row.location[at] for row in rows])
+        doing = "marking rows of" if name == "mark" else "deleting from"
+        subject = f"PostgreSQL: {doing} {self._table.display_name}"
         with self._session() as conn:
-            journal = parameter_safe(self._table.schema, self._table.table)
             try:
-                return _delete(conn, compose(_FILE, "delete", journal=journal), params)
+                return _without_waiting(conn, self._statement(name), params)
             except (IntegrityError, errors.RaiseException) as e:
-                what = f"PostgreSQL: deleting from {display_name}: {e.diag.message_primary}"
+                what = f"{subject}: {e.diag.message_primary}"
                 raise RowRefusedError(what, code="database-error") from None
             except errors.ObjectNotInPrerequisiteState as e:
                 if e.diag.source_function != "CheckCmdReplicaIdentity":
                     raise
                 raise SetupError(
-                    f"PostgreSQL: deleting from {display_name}: {e.diag.message_primary}",
+                    f"{subject}: {e.diag.message_primary}",
                     "another publication has that table: give it a primary key, or run "
                     "`ALTER TABLE … REPLICA IDENTITY FULL` on it",
                     code="journal-unfit",
                 ) from None
 
-    def _encode(self, *columns: Sequence[Any]) -> dict[str, object]:
-        event_ids, ids, payloads, numbers = columns
-        return {
-            "event_ids": ByteArray(list(map(str.encode, event_ids))),
-            "ids": ByteArray(list(map(str.encode, ids))),
-            "payloads": ByteArray(payloads),
-            "numbers": "{" + ",".join(map(str, numbers)) + "}",
-            "first": numbers[0],
-            "count": len(numbers),
-        }
+    def unlist(self, entries: Sequence[str]) -> None:
+        if self._reads_log:
+            with self._session() as conn:
+                _without_waiting(conn, self._statement("unlist"), {"entries": _array(entries)})
 
-    def _add(self, name: str, encoded: dict[str, object], prefix: str) -> None:
-        params = encoded | {"prefix": prefix}
-        with database_errors(f"storing the receipts of {self._table.display_name}"):
-            try:
-                self._connected().execute(self._add_statements[name], params, prepare=True)
-            except (errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction) as e:
-                warn_of_no_receipts(self._table.display_name, e.diag.message_primary or "")
+    def prepare_entries(self) -> None:
+        if self._codec is None:
+            with self._session() as conn:
+                self._codec = python_codec(conn.info.parameter_status("server_encoding") or "")
 
-    @cached_property
-    def _add_statements(self) -> dict[str, str]:
-        table = located(conn := self._connected(), self._table)
-        encoding = conn.info.parameter_status("server_encoding")
-        is_as_stored = table.layout.binary or encoding in ("UTF8", "SQL_ASCII")
-        event_id, id_, text = (f"convert_from({c}, 'UTF8')" for c in ("event_id", "id", "payload"))
-        key = event_key(event_id, id_, "payload" if is_as_stored else stored_bytes(text))
-        parts = _receipt_names(table) | {"sent": sql.SQL(compose(_FILE, "sent", key=sql.SQL(key)))}
-        parts |= _bundle_size(table)
-        return {name: compose(_FILE, name, **parts) for name in ("add_receipts", "add_bundles")}
+    def _digests(
+        self, event_ids: Sequence[str], ids: Sequence[str], payloads: Sequence[bytes | None]
+    ) -> list[str]:
+        """See `row_digest` in `source.sql`. A wrong digest only keeps its row in the table."""
+        codec = self._codec or "utf-8"
+        pairs = zip(map(encode_basestring, event_ids), map(encode_basestring, ids), strict=True)
+        names = [f"[{event_id}, {id_}]".encode(codec, "replace") for event_id, id_ in pairs]
+        stored = [payload or b"" for payload in payloads]
+        if codec != "utf-8" and not self._layout.binary:
+            stored = [data.decode(errors="replace").encode(codec, "replace") for data in stored]
+        return [sha256(data).hexdigest()[:32] for data in map(add, names, stored, strict=True)]
 
-    def orphans(self, up_to: int, limit: int) -> Sequence[str]:
-        return [key for (key,) in self._rows("orphans", up_to=up_to, limit=limit)]
+    def _indexed_ids(self) -> re.Pattern[str] | None:
+        kind, has_index = self._column_type(self._layout.identity)
+        return _INDEXED_IDS.get(kind) if has_index else None
 
-    def _delete_entries(self, entries: Sequence[str]) -> None:
-        with self._session() as conn:
-            statement = compose(_FILE, "delete_receipts", **_receipt_names(self._table))
-            _delete(conn, statement, {"entries": list(entries)})
+    def _mark_kind(self) -> MarkKind:
+        kind, _ = self._column_type(self._layout.sent.column if self._layout.sent else None)
+        return _MARK_KINDS.get(kind, "text")
+
+    def _column_type(self, column: str | None) -> TupleRow:
+        """Return a column's type, and whether it has an index; a path into JSON has neither."""
+        found = self._rows("column_type", table=self._name, column=column)
+        return found[0] if found else ("", False)
+
+    @property
+    def _name(self) -> str:
+        return sql.Identifier(self._table.schema, self._table.table).as_string(None)
 
     def _overtaken(self) -> Sequence[TupleRow]:
         with self._session() as conn:
@@ -256,9 +262,6 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
                 for group_table in self._table.by_group
                 for row in _marks(conn, group_table, "overtaken")
             ]
-
-    def _receipts(self, keys: Sequence[str]) -> Sequence[TupleRow]:
-        return self._rows("receipts", keys=list(keys))
 
     def _highest_copied(self, position: Position) -> int:
         seen = str(position.new or position.old) if isinstance(position, WindowPosition) else None
@@ -270,8 +273,13 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             return cursor.fetchall() if cursor.description else []
 
     def _statement(self, name: str) -> str:
+        if name not in self._statements:
+            self._statements[name] = self._composed(name)
+        return self._statements[name]
+
+    def _composed(self, name: str) -> str:
         """Fill in the placeholders that the head of `outbox_table.sql` describes."""
-        table = self._table
+        table, layout = self._table, self._layout
         columns = event_columns(table, "raw")
         of_row = {
             "event_key": known_key(table, columns["event_key"]),
@@ -281,19 +289,31 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             "tags": columns["tags"],
             "invalid_tags": invalid_text(columns["tags"]),
             "is_sent": is_sent(table.layout, "raw"),
-            "is_event": is_event(table.layout, "raw"),
+            "is_event": is_event(layout, "raw"),
+            "is_wanted": (is_new_event if table.mark_sent else is_event)(layout, "raw"),
+            "time": columns["timestamp"],
         }
         parts = {part: with_parameters(sql.SQL(text)) for part, text in of_row.items()}
-        parts |= _receipt_names(table) | {
+        app, reader = (with_parameters(sql.Literal(part)) for part in table.reader or ("", ""))
+        parts |= {
+            "app": app,
+            "reader": reader,
+            "before": parameter_safe(table.home, BEFORE_TABLE),
+            "queue": parameter_safe(table.home, QUEUE_TABLE),
+            "state": parameter_safe(table.home, STATE_TABLE),
+            "id_column": parameter_safe("raw", layout.identity or ""),
+            "mark_column": parameter_safe(layout.sent.column if layout.sent else ""),
             "journal": parameter_safe(table.schema, table.table),
             "outbox": parameter_safe(table.read_schema, table.read_table),
             "payload": parameter_safe("raw", reference(table.layout.payload).column),
             "purged": parameter_safe(table.home, PURGED_TABLE),
             "time_column": parameter_safe("raw", reference(table.layout.timestamp or "").column),
-            "is_old": self._is_old(with_parameters(sql.SQL(columns["timestamp"]))),
+            "is_old": self._is_old(parts["time"]),
         }
         number = "backfill_number" if self._reads_log else "copied_number"
-        return compose(_FILE, name, number=sql.SQL(compose(_FILE, number, **parts)), **parts)
+        for part, fragment in (("number", number), ("listed", "listed"), ("located", "located")):
+            parts[part] = sql.SQL(compose(_FILE, fragment, **parts))
+        return compose(_FILE, name, **parts)
 
     def _is_old(self, time: sql.Composable) -> sql.Composable:
         """A row without a time is never old, unless any age will do."""
@@ -312,12 +332,11 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             if self._table.own_schema is None or self._table.is_pattern:
                 for state in self._states:
                     self._table = state.locate(conn)
+                self._statements.clear()
             yield conn
 
     def _prepare(self, conn: _Conn, /) -> None:
         own_session(conn)
 
     def _connect(self) -> _Conn:
-        conn = connect(self._url, self._label, unfiltered=True)
-        conn.adapters.register_dumper(ByteArray, ByteArrayDumper)
-        return conn
+        return connect(self._url, self._label, unfiltered=True)

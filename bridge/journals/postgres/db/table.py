@@ -16,6 +16,7 @@ __all__ = [
     "FUNCTIONS",
     "INSERT_TRIGGER",
     "PURGED_TABLE",
+    "QUEUE_TABLE",
     "STATE_TABLE",
     "UPDATE_TRIGGER",
     "Install",
@@ -27,6 +28,7 @@ __all__ = [
 
 Install = Literal["outbox", "columns"]
 
+QUEUE_TABLE = "bridge_queue"
 STATE_TABLE = "bridge_state"
 BEFORE_TABLE = "bridge_before"
 """The events that existed before each reader started to read the WAL."""
@@ -84,6 +86,7 @@ class JournalTable:
         groups: the tables that fit the layout, if the names above are patterns. Only the database
             knows them.
         delete_after_ms: the age at which the relay deletes published rows; None: it deletes none.
+        mark_sent: the relay sets the `sent` mark of published rows.
 
     Raises:
         ConfigError: `install` does not fit the layout, or a name is invalid.
@@ -100,6 +103,7 @@ class JournalTable:
     message_prefix: str | None = None
     groups: tuple[MemberGroup, ...] = ()
     delete_after_ms: int | None = None
+    mark_sent: bool = False
 
     def __post_init__(self) -> None:
         if self.layout.is_own:

@@ -32,6 +32,7 @@ def table_of(target: Target) -> JournalTable:
         reader=target.relay if journal.capabilities.has_slot else None,
         message_prefix=journal.message_prefix,
         delete_after_ms=journal.delete_after_ms,
+        mark_sent=journal.mark_sent,
     )
 
 

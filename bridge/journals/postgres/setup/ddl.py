@@ -269,6 +269,7 @@ def _grants(names: Names, relay_role: str) -> list[str]:
         *(names.install("grant_schema", **_usage(name, role)) for name in _schemas(table)),
         *(names.install("grant_read", relation=name, role=role) for name in readable),
         *(names.install(statement, role=role) for statement in (*purge, *clean_up)),
+        *(names.install("grant_marking", column=name, role=role) for name in _marked(table)),
         names.install("grant_state", role=role),
     ]
 
@@ -282,8 +283,19 @@ def _revokes(names: Names, relay_role: str) -> list[str]:
     return [
         *(names.remove("revoke_read", relation=name, role=role) for name in kept),
         *(names.remove("revoke_clean_up", relation=name, role=role) for name in cleaned),
+        *(
+            names.remove("revoke_marking", column=column, relation=name, role=role)
+            for column in _marked(table)
+            for name in kept
+        ),
         *(names.remove("revoke_schema", **_usage(name, role)) for name in _schemas(table)),
     ]
+
+
+def _marked(table: JournalTable) -> list[sql.Identifier]:
+    """Return the columns of the application's table that the relay updates."""
+    sent = table.layout.sent
+    return [sql.Identifier(sent.column)] if sent and table.mark_sent else []
 
 
 def _usage(schema: sql.Identifier, role: sql.Identifier) -> dict[str, sql.Composable]:

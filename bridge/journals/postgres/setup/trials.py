@@ -112,7 +112,7 @@ def needs_of(table: JournalTable) -> dict[str, str | None]:
     None stands for the relay itself.
     """
     optional = dict.fromkeys(_STATUS.split(), "`bridge status` or `bridge check`")
-    if table.delete_after_ms is not None:
+    if table.delete_after_ms is not None or table.mark_sent:
         optional["pg_column_size"] = "the clean-up"
     groups = [_ALWAYS]
     if table.reader is not None:

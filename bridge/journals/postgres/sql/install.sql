@@ -278,6 +278,9 @@ GRANT DELETE ON TABLE {read_table} TO {role}
 -- name: grant_clean_up
 GRANT DELETE ON TABLE {journal} TO {role}
 
+-- name: grant_marking
+GRANT UPDATE ({column}) ON TABLE {journal} TO {role}
+
 -- name: grant_purged
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE {purged} TO {role}
 

@@ -1,15 +1,21 @@
--- Statements on the application's outbox table {journal}. {before}, {outbox} and {purged} are bridge's.
+-- Statements on the application's outbox table {journal}. {before}, {queue}, {state}, {outbox} and
+-- {purged} are bridge's.
 -- Most other placeholders are the layout's expressions on the row `raw`. {event_key} is the row's
 -- digest, and {key} the same in hex. {number} is `copied_number` with a trigger, else `backfill_number`.
--- The column names of {before} do not fit receipts: journals/shared/outbox_table.py has their format.
+-- {listed} and {located} are the fragments of those names.
 
 -- name: delete
--- The only statement that deletes the application's rows. It takes the locations from a listing.
--- A vacuum hands a ctid out again, so the inserting transaction must match too.
-DELETE FROM {journal} AS raw
-WHERE raw.ctid = ANY (%(ctids)s::tid[])
-  AND (raw.tableoid::bigint, raw.ctid::text, raw.xmin::text)
-      IN (SELECT * FROM unnest(%(table_oids)s::bigint[], %(ctids)s::text[], %(xmins)s::text[]))
+-- Only this statement and the next change the application's rows.
+DELETE FROM {journal} AS raw WHERE {located}
+
+-- name: mark
+UPDATE {journal} AS raw SET {mark_column} = %(mark)s WHERE {located}
+
+-- name: located
+-- The locations of a listing. A vacuum hands a ctid out again, so the inserting transaction must match too.
+raw.ctid = ANY (%(ctids)s::tid[])
+AND (raw.tableoid, raw.ctid, raw.xmin::text)
+    IN (SELECT * FROM unnest(%(table_oids)s::oid[], %(ctids)s::tid[], %(xmins)s::text[]))
 
 -- name: cascades
 -- The foreign keys that act on a deletion from the table, or from a partition or child of it.
@@ -56,27 +62,36 @@ AND {time} < extract(epoch FROM now()) * 1000 - %(age_ms)s
 -- name: row_without_time
 SELECT true FROM {journal} AS raw WHERE {time_column} IS NULL AND {is_event} LIMIT 1
 
--- name: old_copied_rows
+-- name: listed
 -- A payload that is NULL or JSON's null may be a tombstone. Its size spares reading the large ones.
-SELECT raw.tableoid::bigint, raw.ctid::text, raw.xmin::text, {key}, left({event_id}, 100), {id},
-       CASE WHEN octet_length({tags}) <= 65536 AND ({invalid_tags}) IS NOT TRUE THEN {tags} END,
-       {is_sent},
-       CASE WHEN pg_column_size({payload}) > 64 THEN false
-            ELSE coalesce({payload}::text IN ('null', 'null'::bytea::text), true) END,
-       {number}
-FROM {journal} AS raw WHERE {is_event} AND {is_old} LIMIT %(limit)s
+raw.tableoid::text, raw.ctid::text, raw.xmin::text, {key}, left({event_id}, 100), {id},
+CASE WHEN octet_length({tags}) <= 65536 AND ({invalid_tags}) IS NOT TRUE THEN {tags} END,
+{is_sent},
+CASE WHEN pg_column_size({payload}) > 64 THEN false
+     ELSE coalesce({payload}::text IN ('null', 'null'::bytea::text), true) END,
+{time}, {is_old}
+
+-- name: old_copied_rows
+SELECT {listed}, {number} FROM {journal} AS raw WHERE {is_wanted} AND {is_old} LIMIT %(limit)s
 
 -- name: old_logged_rows
--- The innermost SELECT computes the digest once, and not for each of the reader's entries.
-SELECT raw.tableoid::bigint, raw.ctid::text, raw.xmin::text, {key}, left({event_id}, 100), {id},
-       CASE WHEN octet_length({tags}) <= 65536 AND ({invalid_tags}) IS NOT TRUE THEN {tags} END,
-       {is_sent},
-       CASE WHEN pg_column_size({payload}) > 64 THEN false
-            ELSE coalesce({payload}::text IN ('null', 'null'::bytea::text), true) END,
-       coalesce((SELECT string_agg((-first_nr)::text, ',') FROM {before} AS noted
-                 WHERE noted.app = {app} AND noted.journal = {reader}
-                   AND noted.persistence_id = (SELECT {receipt} || {key})), {number}::text)
-FROM {journal} AS raw WHERE {is_event} AND {is_old} LIMIT %(limit)s
+SELECT {listed}, {number} FROM {journal} AS raw WHERE {is_wanted} AND {is_old} LIMIT %(limit)s
+
+-- name: rows_by_id
+-- The array has no type, so it takes that of the column.
+SELECT {listed}, NULL FROM {journal} AS raw WHERE {id_column} = ANY (%(ids)s) AND {is_wanted}
+
+-- name: rows_by_id_text
+SELECT {listed}, NULL FROM {journal} AS raw
+WHERE left({event_id}, 100) = ANY (%(ids)s::text[]) AND {is_wanted}
+
+-- name: column_type
+-- A column's type, or the base of its domain, and whether an index begins with the column.
+SELECT coalesce(nullif(typbasetype, 0), atttypid)::regtype::text,
+       EXISTS (SELECT FROM pg_catalog.pg_index
+               WHERE indrelid = attrelid AND indkey[0] = attnum AND indisvalid AND indpred IS NULL)
+FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_type ON pg_type.oid = atttypid
+WHERE attrelid = %(table)s::regclass AND attname = %(column)s::name
 
 -- name: copied_number
 -- The trigger's number of a row. It has none if it may have been taken for a repeat: then its key is
@@ -94,15 +109,6 @@ FROM {journal} AS raw WHERE {is_event} AND {is_old} LIMIT %(limit)s
 -- name: backfill_number
 (SELECT min(first_nr) FROM {before} AS noted
  WHERE noted.app = {app} AND noted.journal = {reader} AND noted.persistence_id = (SELECT {key}))
-
--- name: receipts
--- The numbers of each digest: from its receipts, or else from the backfill.
-SELECT digest, coalesce(
-  (SELECT string_agg((-first_nr)::text, ',') FROM {before}
-   WHERE app = {app} AND journal = {reader} AND persistence_id = (SELECT {receipt} || digest)),
-  (SELECT min(first_nr) FROM {before}
-   WHERE app = {app} AND journal = {reader} AND persistence_id = (SELECT digest))::text)
-FROM unnest(%(keys)s::text[]) AS listed (digest)
 
 -- name: shared_numbers
 -- A unique event id spares both scans.
@@ -122,67 +128,83 @@ SELECT greatest(0, (SELECT max(first_nr) FROM {purged}),
                 (SELECT max(sequence_nr) FROM {outbox}
                  WHERE pg_visible_in_snapshot(txid, %(seen)s::pg_snapshot)))
 
--- name: sent
--- Events of the WAL, whose strings come in UTF-8. OFFSET keeps the payloads out of a sort.
--- A crash must not lose receipts that a cursor has passed, even on a server that commits asynchronously.
-(SELECT number, encode({key}, 'hex') AS digest
- FROM (SELECT unnest(%(event_ids)b) AS event_id, unnest(%(ids)b) AS id,
-              unnest(%(payloads)b) AS payload, unnest(%(numbers)s::bigint[]) AS number) AS events
- WHERE (SELECT CASE current_setting('synchronous_commit')
-               WHEN 'off' THEN set_config('synchronous_commit', 'local', true) ELSE '' END) IS NOT NULL
- OFFSET 0)
+-- name: create_queue
+-- Digests do not shrink, so the server need not try to compress them.
+DO $bridge$
+BEGIN
+  IF to_regclass({queue_text}) IS NULL THEN
+    CREATE TABLE {queue} (
+      app text NOT NULL,
+      journal text NOT NULL,
+      time_ms bigint NOT NULL,
+      id text COLLATE "C" NOT NULL,
+      entries text NOT NULL,
+      PRIMARY KEY (app, journal, time_ms, id)
+    );
+    ALTER TABLE {queue} ALTER entries SET STORAGE EXTERNAL;
+  END IF;
+END
+$bridge$
 
--- name: add_receipts
--- `bridge.journals.shared.outbox_table` explains the prefix and the negated number.
-INSERT INTO {before} SELECT {app}, {reader}, {receipt} || digest, -number, -number FROM {sent} AS sent
-ON CONFLICT DO NOTHING
+-- name: grant_queue
+GRANT SELECT, INSERT, DELETE ON TABLE {queue} TO {role}
 
--- name: add_bundles
--- `_bundle_size` explains the width. Padding is only worth its space among full bundles.
-INSERT INTO {before}
-SELECT {app}, {reader},
-       rpad(bundle, greatest(length(bundle), CASE WHEN %(count)s >= 200 THEN {width} END)), -first, -first
-FROM (SELECT concat_ws(' ', %(prefix)s::text, min(number), string_agg(digest, ' ' ORDER BY number)) AS bundle,
-             min(number) AS first
-      FROM {sent} AS sent GROUP BY (number - %(first)s) / {digests} ORDER BY first) AS bundles
-ON CONFLICT DO NOTHING
+-- name: forget_queue
+-- A relay may list a new backfill before `bridge init` has created the table.
+DO $bridge$
+BEGIN
+  IF to_regclass({queue_text}) IS NOT NULL THEN
+    DELETE FROM {queue} WHERE app = {app} AND journal = {reader};
+  END IF;
+END
+$bridge$
+
+-- name: drop_queue
+DO $bridge$
+BEGIN
+  IF to_regclass({queue_text}) IS NOT NULL THEN
+    DELETE FROM {queue} WHERE app = {app} AND journal = {reader};
+    IF NOT EXISTS (SELECT FROM {queue}) THEN
+      DROP TABLE {queue};
+    END IF;
+  END IF;
+END
+$bridge$
+
+-- name: enqueue
+INSERT INTO {queue} VALUES ({app}, {reader}, %(time_ms)s, %(id)s, %(text)s) ON CONFLICT DO NOTHING
+
+-- name: store_durably
+-- The slot follows this value. So a crash must not undo it, even on a server that commits asynchronously.
+INSERT INTO {state} (app, journal, key, value)
+SELECT {app}, {reader}, %(key)s, %(value)s WHERE set_config('synchronous_commit', 'local', true) IS NOT NULL
+ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
 
 -- name: bundles
--- Those that are due by the database's clock, which also decides the age of the rows.
-SELECT persistence_id FROM {before}
-WHERE app = {app} AND journal = {reader} AND persistence_id > %(after)s AND first_nr < 0
-  AND persistence_id < (SELECT 'reads' || lpad(least(extract(epoch FROM now())::bigint + %(ahead_s)s,
-                                                     %(max_s)s)::text, 10, '0'))
-ORDER BY persistence_id LIMIT %(limit)s
+SELECT time_ms, id, entries FROM {queue}
+WHERE app = {app} AND journal = {reader} AND (time_ms, id) > (%(time_ms)s, %(id)s)
+ORDER BY time_ms, id LIMIT %(limit)s
 
--- name: add_receipts_by_key
-INSERT INTO {before}
-SELECT {app}, {reader}, {receipt} || (pair ->> 1), -(pair ->> 0)::bigint, -(pair ->> 0)::bigint
-FROM jsonb_array_elements(%(receipts)s::jsonb) AS pair ON CONFLICT DO NOTHING
+-- name: due_bundles
+-- By the database's clock, which also decides the age of the rows.
+SELECT time_ms, id, entries FROM {queue}
+WHERE app = {app} AND journal = {reader} AND (time_ms, id) > (%(time_ms)s, %(id)s)
+  AND time_ms < (extract(epoch FROM now()) * 1000)::bigint - %(age_ms)s
+ORDER BY time_ms, id LIMIT %(limit)s
 
--- name: first_of_backfill
--- A bare digest sorts before all receipts.
-SELECT persistence_id FROM {before} WHERE app = {app} AND journal = {reader} AND persistence_id < {receipt}
-ORDER BY persistence_id LIMIT 1
+-- name: dequeue
+DELETE FROM {queue}
+WHERE app = {app} AND journal = {reader}
+  AND (time_ms, id) IN (SELECT * FROM unnest(%(times_ms)s::bigint[], %(ids)s::text[]))
 
--- name: delete_receipts
+-- name: listed_after
+SELECT persistence_id, first_nr FROM {before}
+WHERE app = {app} AND journal = {reader} AND (persistence_id, first_nr) > (%(after)s, %(number)s)
+ORDER BY persistence_id, first_nr LIMIT %(limit)s
+
+-- name: unlist
 DELETE FROM {before}
 WHERE app = {app} AND journal = {reader} AND persistence_id = ANY (%(entries)s::text[])
-
--- name: orphans
--- The counts spare the digests; a bundle has one for each 33 characters. Unlike an anti join, EXCEPT has
--- no plan that scans the table once for each receipt.
-WITH receipts AS (
-  SELECT right(persistence_id, 32) AS digest, -first_nr AS number FROM {before}
-  WHERE app = {app} AND journal = {reader} AND starts_with(persistence_id, {receipt}))
-SELECT digest
-FROM (SELECT digest FROM receipts WHERE number <= %(up_to)s
-      EXCEPT SELECT {key} FROM {journal} AS raw) AS orphans
-WHERE (SELECT count(DISTINCT digest) FROM receipts)
-      + (SELECT coalesce(sum(length(rtrim(persistence_id)) / 33), 0) FROM {before}
-         WHERE app = {app} AND journal = {reader} AND persistence_id > 'reads' AND first_nr < 0)
-      > (SELECT count(*) FROM {journal})
-LIMIT %(limit)s
 
 -- name: snapshot
 SELECT pg_current_snapshot()::text

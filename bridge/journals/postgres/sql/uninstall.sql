@@ -68,6 +68,9 @@ REVOKE SELECT ON TABLE {relation} FROM {role}
 -- name: revoke_clean_up
 REVOKE DELETE ON TABLE {relation} FROM {role}
 
+-- name: revoke_marking
+REVOKE UPDATE ({column}) ON TABLE {relation} FROM {role}
+
 -- The role may still read another journal in the schema.
 -- name: revoke_schema
 DO $bridge$

@@ -22,15 +22,17 @@ class Listing:
     """One pass over the old rows, sorted by the previous round's proof.
 
     Attributes:
-        unproven: may only lack the receipts that a reader has yet to write.
+        unproven: may only lack entries of the queue that are not due, or not written yet.
         kept: counts the rows that stay, by reason.
         is_complete: it has every old row that may be deleted.
+        is_sweep: it has rows from a listing of the table, and not only those of the queue.
     """
 
     proven: list[OldRow] = field(default_factory=list)
     unproven: list[OldRow] = field(default_factory=list)
     kept: Counter[KeptBecause] = field(default_factory=Counter)
     is_complete: bool = True
+    is_sweep: bool = True
 
     @property
     def candidates(self) -> list[OldRow]:
@@ -41,6 +43,20 @@ class Listing:
     def is_empty(self) -> bool:
         """Whether the table has no old row at all."""
         return not (self.proven or self.unproven or self.kept)
+
+
+def _doubt_equal_rows(listing: Listing) -> None:
+    """Take their numbers from the rows of a log that share a key.
+
+    The list of the backfill has one number for a key, but an equal row may have come through the
+    log, and may have been discarded. Only the queue's entries can tell such rows apart.
+    """
+    counts = Counter(row.key for row in listing.candidates)
+    if len(counts) < len(listing.proven) + len(listing.unproven):
+        rows = listing.candidates
+        listing.proven = [row for row in listing.proven if counts[row.key] == 1]
+        listing.unproven = [row for row in listing.unproven if counts[row.key] == 1]
+        listing.unproven += [row.with_numbers(()) for row in rows if counts[row.key] > 1]
 
 
 class RowDecisions:
@@ -76,14 +92,17 @@ class RowDecisions:
             listing.is_complete = False
         return listing
 
+    def is_settled(self, row: OldRow) -> bool:
+        """Return whether no further number would change the decision about a row."""
+        return self._why_kept(row) != "unproven"
+
     def split_by_proof(self, listing: Listing) -> tuple[list[OldRow], list[OldRow]]:
-        """Return the candidates that are ready for `decide`, and those that need their receipts."""
-        ready, without_proof = [*listing.proven], []
+        """Return the candidates that are ready for `decide`, and those that need their entries."""
+        if self.proof is not None and self.proof.passed is not None and listing.is_sweep:
+            _doubt_equal_rows(listing)
+        ready, without_proof = [*listing.proven], list[OldRow]()
         for row in listing.unproven:
-            if self._why_kept(row) is None:
-                ready.append(row)
-            else:
-                without_proof.append(row)
+            (ready if self.is_settled(row) else without_proof).append(row)
         return ready, without_proof
 
     def decide(self, listing: Listing, rows: Sequence[OldRow]) -> tuple[list[OldRow], list[OldRow]]:
@@ -111,7 +130,9 @@ class RowDecisions:
         like the key's latest state, and a re-anchor would bring the key back. Only a complete
         listing shows that there is no such row.
         """
-        if listing.is_complete and self._has_tombstones:
+        if not listing.is_sweep:
+            self._keeps_tombstones = True
+        elif listing.is_complete and self._has_tombstones:
             reasons = {*listing.kept, *map(self._why_kept, rows)}
             self._keeps_tombstones = "unproven" in reasons or "refused" in reasons
 

@@ -61,7 +61,7 @@ from bridge.relay.shard.transactions.rewriting import fitted, in_transactions
 from bridge.relay.shard.transactions.scans import PartitionScanner
 from bridge.relay.shard.transactions.scope import ShardScope
 from bridge.relay.shard.transactions.stale_reads import StaleReadGuard
-from bridge.relay.shard.transactions.writer import BeforeCommit, TransactionWriter
+from bridge.relay.shard.transactions.writer import TransactionWriter
 from bridge.relay.shard.transactions.written_cursors import (
     CursorTail,
     WrittenCursor,
@@ -96,7 +96,6 @@ class TransactionRecovery:
 
     Args:
         topic_facts: returns the facts of the topics that exist.
-        before_commit: see `TransactionWriter`.
 
     Attributes:
         scope: the shard whose transactions it recovers.
@@ -114,7 +113,6 @@ class TransactionRecovery:
         topic_facts: Callable[[Iterable[str]], Mapping[str, TopicFacts]],
         scope: ShardScope,
         runtime: Runtime,
-        before_commit: BeforeCommit | None = None,
     ) -> None:
         self._publisher = publisher
         self._cursors = cursors
@@ -124,7 +122,7 @@ class TransactionRecovery:
         self.scanner = PartitionScanner(tails)
         self._open = OpenTransactions(tails, self.scanner, scope, runtime)
         self.guard = StaleReadGuard(tails, self._open.may_begin_own)
-        self.writer = TransactionWriter(publisher, tails, self.guard, before_commit)
+        self.writer = TransactionWriter(publisher, tails, self.guard)
         self.late = LateRecordFilter(tails, self.scanner, self.writer, scope, runtime)
         self._checked_topics: Sequence[TopicIdentity] = ()
         self._opened_bytes = 0

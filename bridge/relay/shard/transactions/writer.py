@@ -1,11 +1,10 @@
 """Writes a shard's transactions, with the headers by which recovery identifies their records."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.positions import Position
 from bridge.core.relay.batching import Encoded, EncodedBlock, Targets
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.core.relay.manifest import Contents, Manifest, ManifestTracker
@@ -26,9 +25,7 @@ from bridge.records.transactions import (
 from bridge.relay.shard.ports import PartitionTails, Publisher
 from bridge.relay.shard.transactions.stale_reads import StaleReadGuard
 
-__all__ = ["BeforeCommit", "TransactionWriter"]
-
-BeforeCommit = Callable[[Position], Failed | None]
+__all__ = ["TransactionWriter"]
 
 _Rows = tuple[Sequence[Targets], Sequence[tuple[OutboundRecord, ...]]]
 """The partitions and the records of each of some rows."""
@@ -38,10 +35,6 @@ class TransactionWriter:
     """Numbers the transactions of one producer, and gives each cursor its manifest.
 
     After a failure the producer is closed, and `TransactionRecovery` has to run again.
-
-    Args:
-        before_commit: gets the cursor's position once the brokers have all records. If it returns
-            a failure, the transaction is aborted. The receipts of the clean-up wait here.
 
     Attributes:
         transaction: the id of the next transaction, or of the open one.
@@ -53,9 +46,7 @@ class TransactionWriter:
         publisher: Publisher,
         tails: PartitionTails,
         guard: StaleReadGuard,
-        before_commit: BeforeCommit | None = None,
     ) -> None:
-        self._before_commit = before_commit
         self._publisher = publisher
         self._tails = tails
         self._guard = guard
@@ -120,9 +111,7 @@ class TransactionWriter:
             if min(offsets.values(), default=0) < 0:
                 error = outage("a broker has acknowledged records without naming their offset")
                 return Failed(Verdict.NEW_PRODUCER, error)
-            if failed := self._guard.check(first_offsets):
-                return failed
-            return self._before_commit(cursor.position) if self._before_commit else None
+            return self._guard.check(first_offsets)
 
         listed = manifest_header({**manifest, **(carried or {})}, id_.producer)
         own = [transaction_header(id_), listed, *headers]

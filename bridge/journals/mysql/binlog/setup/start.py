@@ -17,11 +17,12 @@ from bridge.journals.mysql.binlog.gaps import LAST_SKIPPED, SKIPPED, Gap, Skippe
 from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot, end_now, oldest_retained
 from bridge.journals.mysql.binlog.setup.reset_detector import NOTED_EVENT, require_same_log
 from bridge.journals.mysql.binlog.stream.reader import open_log, pending_rows
+from bridge.journals.mysql.db.catalog import engine_of
 from bridge.journals.mysql.db.column_sql import stored_id
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
-from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.db.table import QUEUE_TABLE, MysqlTable
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.restores.witness import REANCHOR
 
@@ -101,9 +102,12 @@ class BinlogStart:
         self._forget_keys()
 
     def _forget_keys(self) -> None:
-        """Delete the backfill keys."""
+        """Delete the backfill keys, and the clean-up's entries, whose numbers end with them."""
         while self._session.changed(load("binlog", "forget_before"), self._named) == BLOCK_ROWS:
             pass
+        if self._table.is_unnumbered and engine_of(self._session, QUEUE_TABLE):
+            while self._session.changed(load("outbox_table", "forget_queue"), self._named):
+                pass
 
     def _add_keys(self, keys: Sequence[Sequence[object]]) -> None:
         """List pairs of a string and a sequence number in `bridge_before`."""

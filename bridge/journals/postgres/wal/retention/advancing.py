@@ -13,10 +13,12 @@ from contextlib import AbstractContextManager, suppress
 from psycopg import Connection, errors, sql
 from psycopg.rows import TupleRow
 
+from bridge.core.clean_up_queue import QueuedPosition
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import WalPosition
 from bridge.journals.ports.outbox import PurgeCheckpoint
+from bridge.journals.ports.outbox_table import QUEUED_KEY
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.state import PostgresState
@@ -63,6 +65,9 @@ _BACKLOG_BYTES = 1_073_741_824
 """With so much unpublished WAL the slot is not held: a held slot frees its WAL only in few, large
 steps, and the server would decode the backlog twice.
 """
+
+_UNQUEUED_BYTES = 1_073_741_824
+"""So much published WAL is retained at most for a clean-up whose queue cannot be written."""
 
 _RELEASE_S = 1.0
 
@@ -153,6 +158,7 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
         if hurries:
             lsn = max(lsn, self._published_before(min(self._kept_s, _URGENT_KEPT_S)))
             log_running_transactions(self._url, f"{self._label} standby")
+        lsn = self._before_unqueued(lsn, status)
         if lsn <= (status.confirmed or 0):
             return False
         if self._holder is not None:
@@ -180,6 +186,21 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
     def _published_before(self, seconds: float) -> int:
         limit = time.monotonic() - seconds
         return max((lsn for at, lsn in self._published_at if at <= limit), default=0)
+
+    def _before_unqueued(self, lsn: int, status: SlotStatus) -> int:
+        """Hold the slot back for the events that a successor would have to queue (decision 170).
+
+        The rows in the table matter less than the server's disk, or the slot itself.
+        """
+        if self._table.delete_after_ms is None and not self._table.mark_sent:
+            return lsn
+        with self._errors():
+            text = self._state.get(self._connected(), QUEUED_KEY)
+        queued = QueuedPosition.parse(text).position if text else None
+        if not isinstance(queued, WalPosition) or queued.lsn < (status.confirmed or 0):
+            return lsn
+        is_endangered = status.left is not None and status.left < (status.retained or 0)
+        return lsn if is_endangered or lsn - queued.lsn > _UNQUEUED_BYTES else min(lsn, queued.lsn)
 
     def _let_go(self) -> None:
         if self._holder is not None:

@@ -35,6 +35,7 @@ from bridge.journals.postgres.wal.publication.table_watch import tables_of
 from bridge.journals.postgres.wal.publication.unlisted_tables import check_unlisted
 from bridge.journals.postgres.wal.setup.checks import check_publisher, check_server
 from bridge.journals.postgres.wal.setup.listing import listing_of
+from bridge.journals.postgres.wal.setup.queue_table import queue_statement
 from bridge.journals.postgres.wal.setup.risks import wal_risks
 from bridge.journals.postgres.wal.setup.slot_creation import (
     create_publication,
@@ -214,10 +215,12 @@ def _record_gap(database: WalDatabase) -> None:
 
 
 def _tables(database: WalDatabase, relay_role: str | None) -> tuple[str, ...]:
-    create = database.statement("create_before")
+    created = database.statement("create_before"), queue_statement(database.table, "create_queue")
     if relay_role is None:
-        return (create,)
-    return (create, database.statement("grant_before", role=sql.Identifier(relay_role)))
+        return created
+    role = sql.Identifier(relay_role)
+    on_queue = queue_statement(database.table, "grant_queue", role=role)
+    return (*created, database.statement("grant_before", role=role), on_queue)
 
 
 def _require_no_events(conn: Connection[TupleRow], table: JournalTable) -> None:

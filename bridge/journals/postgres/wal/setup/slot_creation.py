@@ -22,6 +22,7 @@ from bridge.journals.postgres.wal.publication.table_watch import partitions_entr
 from bridge.journals.postgres.wal.publication.undone_changes import VERSIONS_KEY, versions_entry
 from bridge.journals.postgres.wal.setup.listing import NumberListing, listing_of
 from bridge.journals.postgres.wal.setup.message_seal import lockout_statement
+from bridge.journals.postgres.wal.setup.queue_table import queue_statement
 from bridge.journals.postgres.wal.setup.seal_record import seal_record
 from bridge.journals.postgres.wal.slot import PUBLICATION_KEY, Slot, WalDatabase, require_slot
 from bridge.journals.postgres.wal.stream.connection import NoPublicationError
@@ -64,7 +65,8 @@ def slot_statements(database: WalDatabase, url: str) -> tuple[str, ...]:
 
 def removal_statements(database: WalDatabase) -> tuple[str, ...]:
     """Return the statements that drop everything that those two create, and a seal."""
-    drops = map(database.statement, (*_DROP, "drop_publication", "drop_before"))
+    drops = [database.statement(name) for name in (*_DROP, "drop_publication", "drop_before")]
+    drops.append(queue_statement(database.table, "drop_queue"))
     if database.table.message_prefix:
         return (*drops, lockout_statement(database, "let_in"))
     return (*drops, database.statement("unseal"))
@@ -201,14 +203,15 @@ def _note_before(database: WalDatabase, url: str, snapshot: str, start: str) -> 
 
 
 def _forget_before(database: WalDatabase) -> None:
-    """Empty the list. A sealed journal's cursors go on counting, so its receipts stay valid.
+    """Empty the list and the queue, unless the journal is sealed: its cursors go on counting.
 
-    So do the numbers of its first backfill. They become receipts, because the new list replaces
-    them with numbers that no cursor will pass.
+    So the numbers of its first backfill stay valid too, but the new list replaces them with numbers
+    that no cursor will pass. They become receipts, which `bridge init` then moves to the queue.
     """
-    sealed = seal_record(database)
-    if sealed is None or database.table.delete_after_ms is None:
+    table, sealed = database.table, seal_record(database)
+    if sealed is None or (table.delete_after_ms is None and not table.mark_sent):
         database.execute("forget_before")
+        database.conn.execute(queue_statement(table, "forget_queue").encode())
         return
     last = sql.Literal(min(sealed.last_numbers.values()))
     database.execute("backfill_to_receipts", last=last, stored=stored_source(database.table))
