@@ -1,5 +1,6 @@
 """All mutations: deliberate bugs that the simulation must find."""
 
+from tests.simulation.clean_up_mutations import CLEAN_UP_MUTATIONS
 from tests.simulation.compaction_mutations import COMPACTION_MUTATIONS
 from tests.simulation.counting_mutations import COUNTING_MUTATIONS
 from tests.simulation.gaps_mutations import GAPS_MUTATIONS
@@ -12,6 +13,7 @@ from tests.simulation.unordered_mutations import UNORDERED_MUTATIONS
 __all__ = ["MUTATIONS"]
 
 MUTATIONS = (
+    *CLEAN_UP_MUTATIONS,
     *COMPACTION_MUTATIONS,
     *COUNTING_MUTATIONS,
     *GAPS_MUTATIONS,

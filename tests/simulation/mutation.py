@@ -34,7 +34,8 @@ class Mutation:
         for seed in range(self.within):
             plan = Plan.of_seed(seed).with_plain_projection().on_one_primary().without_compaction()
             faults = (
-                plan.faults - {"prepared", "stale_leader", "other_producers", "snapshots"}
+                plan.faults
+                - {"prepared", "stale_leader", "other_producers", "snapshots", "clean_up"}
                 | self.required_faults
             )
             usual = {"faults": faults, "projections": 0, "ordering": "snapshot"}

@@ -86,6 +86,17 @@ class NetworkModel:
             raise BrokerError("_TIMED_OUT")
         return answer
 
+    def query[T](self, effect: Callable[[], T]) -> T:
+        """Send a request to the database; raise `UnavailableError` for a network fault."""
+        self.travel()
+        if self.hits("unavailable"):
+            raise UnavailableError("the connection to the journal broke", "it is reopened")
+        answer = effect()
+        self.travel()
+        if self.hits("lost_answer"):
+            raise UnavailableError("the connection to the journal broke", "it is reopened")
+        return answer
+
     def hits(self, fault: str, *, at_read_model: bool = False) -> bool:
         """Whether the fault happens now."""
         if self.calm or fault not in self._faults or (fault in self._spared and not at_read_model):
@@ -246,14 +257,7 @@ class JournalLink:
         self._journal.close()
 
     def _call[T](self, effect: Callable[[], T]) -> T:
-        self._network.travel()
-        if self._network.hits("unavailable"):
-            raise UnavailableError("the connection to the journal broke", "it is reopened")
-        answer = effect()
-        self._network.travel()
-        if self._network.hits("lost_answer"):
-            raise UnavailableError("the connection to the journal broke", "it is reopened")
-        return answer
+        return self._network.query(effect)
 
 
 class GapsLink(MemoryGaps):

@@ -195,6 +195,17 @@ class Oracle:
         for row in self.rows.values():
             row.deleted |= row.durable and row.key[0] == persistence_id and row.key[1] <= up_to
 
+    def clean_up(self, number: int) -> None:
+        """A relay deletes or marks a row."""
+        row = self.rows[number]
+        self._counts["clean_up"] += 1
+        lacking = {t for t in row.topics - row.published if not self._awaits_marker(row, t)}
+        self.require(not lacking, f"row {row.key} is cleaned up, but is not in {sorted(lacking)}")
+
+    def note_reading_again(self) -> None:
+        """A relay reads the log again, for events that the clean-up's queue lacks."""
+        self._counts["read_again"] += 1
+
     def report_lost(self, persistence_id: str, first: int, last: int) -> None:
         """A relay reports these events as deleted, or their numbers as expired."""
         self._reported |= {(persistence_id, number) for number in range(first, last + 1)}

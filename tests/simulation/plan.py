@@ -48,6 +48,7 @@ FAULTS = (
     "snapshots",
     "from_zero",
     "created_again",
+    "clean_up",
 )
 """Everything that can go wrong, by the name under which it is switched on."""
 
@@ -109,7 +110,7 @@ class Plan:
     def of_seed(cls, seed: int) -> Plan:
         """The plan that a bare seed stands for."""
         rng = Random(f"{seed}:plan")
-        usual = [name for name in FAULTS if name not in (*_APART, "snapshots")]
+        usual = [name for name in FAULTS if name not in (*_APART, "snapshots", "clean_up")]
         faults = frozenset(name for name in usual if rng.random() < _RARE.get(name, 0.85))
         faults |= {name for name, of in _APART.items() if Random(f"{seed}:{of}").random() < 0.4}
         generic = Random(f"{seed}:generic")
@@ -121,6 +122,7 @@ class Plan:
             ordering = Random(f"{seed}:log").choice(("wal", "binlog"))
             if Random(f"{seed}:numbers").random() < 0.4:
                 ordering = f"unnumbered_{ordering}"
+                faults |= {"clean_up"}
         if ordering in BY_HEADS and Random(f"{seed}:snapshots").random() < 0.5:
             faults |= {"snapshots"}
         projections = rng.choice((0, 0, 0, 1, 2))
@@ -157,6 +159,15 @@ class Plan:
     def without_snapshots(self) -> Plan:
         """Return the plan in which the writers delete no events."""
         return replace(self, faults=self.faults - {"snapshots"})
+
+    def without_clean_up(self) -> Plan:
+        """Return the plan in which the relays leave the rows alone."""
+        return replace(self, faults=self.faults - {"clean_up"})
+
+    @property
+    def cleans_up(self) -> bool:
+        """Whether the relays delete the published rows or, with an odd seed, mark them."""
+        return "clean_up" in self.faults and self.ordering in UNNUMBERED
 
     @property
     def deletes(self) -> bool:

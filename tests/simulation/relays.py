@@ -7,20 +7,23 @@ from itertools import count
 
 from bridge.errors import BridgeError
 from bridge.kafka.admin.topic_settings import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
+from bridge.relay.process.clean_up.cleaner import CleanUpSettings, TableCleaner
 from bridge.relay.process.instance import (
     InstanceSettings,
     Membership,
     RelayInstance,
     StandaloneMembership,
 )
+from tests.simulation.clean_up import SimOutboxTable, proof_of
 from tests.simulation.cluster import CURSORS, HEADS, PARKED, SimBroker, SimDatabase
 from tests.simulation.coordinator import Coordinator
 from tests.simulation.membership import SimMembership
 from tests.simulation.network import BrokerLink, NetworkModel
-from tests.simulation.plan import Plan
+from tests.simulation.oracle import Oracle
+from tests.simulation.plan import UNNUMBERED, Plan
 from tests.simulation.processes import SimProcess
 from tests.simulation.scheduler import Scheduler, SimRuntime
-from tests.simulation.shards import LETTERS, SimShards
+from tests.simulation.shards import BY_LOG, LETTERS, SimShards
 
 __all__ = ["PARTITIONS", "RelayProcess", "Relays"]
 
@@ -58,6 +61,7 @@ class Relays:
         coordinator: Coordinator,
         database: SimDatabase,
         network: NetworkModel,
+        oracle: Oracle,
         counts: Counter[str],
     ) -> None:
         self.grouped = plan.shards > 0
@@ -66,6 +70,8 @@ class Relays:
         self._ordering = plan.ordering
         self._compacted = plan.compacted
         self._deletes = plan.deletes
+        self._cleans_up, self._marks = plan.cleans_up, plan.seed % 2 == 1
+        self._oracle = oracle
         self._scheduler = scheduler
         self._broker = broker
         self._coordinator = coordinator
@@ -109,10 +115,12 @@ class Relays:
             call: Callable[[Callable[[], object]], object] = partial(self._network.reach, process)
             held = SimMembership(self._coordinator, process.name, call, runtime)
         membership: Membership = held or StandaloneMembership(1, lambda: None, runtime)
+        link = BrokerLink(self._broker, self._network, process)
+        table = self._table() if self._cleans_up else None
         shards = SimShards(
             process.name,
             self._database,
-            BrokerLink(self._broker, self._network, process),
+            link,
             self._network,
             runtime,
             self._facts,
@@ -124,6 +132,19 @@ class Relays:
             self._ordering,
             self._compacted,
             self._deletes,
+            table,
         )
         settings = InstanceSettings("orders", self._shards, alone=held is None, poll_ms=_POLL_MS)
-        return RelayInstance(settings, membership, shards, runtime)
+        cleaner = None
+        if table is not None:
+            cleaner = TableCleaner(
+                lambda: table,
+                partial(proof_of, link, self._shards),
+                runtime,
+                CleanUpSettings(has_queue=True, marks=self._marks),
+            )
+        return RelayInstance(settings, membership, shards, runtime, cleaner)
+
+    def _table(self) -> SimOutboxTable:
+        log = BY_LOG[UNNUMBERED[self._ordering]]
+        return SimOutboxTable(self._database, self._network, self._oracle, log.after)

@@ -1,7 +1,7 @@
 """Builds shard drivers on the simulated servers; see `bridge.relay.shard_factory`."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from bridge.core.model.sharding import Shard
@@ -19,6 +19,8 @@ from bridge.relay.shard.driver import RelayDriver
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import StateReaders
 from bridge.relay.shard.publisher import HeadsOutput, ShardPublisher, TransactionLimits
+from bridge.relay.shard.queue_writer import EarlierLog, QueueWriter
+from bridge.relay.shard.queueing_reader import QueueingReader
 from bridge.relay.shard.reader import ShardOutput, ShardReader
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
@@ -35,6 +37,7 @@ from tests.doubles.kafka.adapters import (
     MemoryTopics,
 )
 from tests.doubles.kafka.open_transactions import MemoryTails
+from tests.simulation.clean_up import SimOutboxTable
 from tests.simulation.cluster import CURSORS, HEADS, PARKED, SimDatabase
 from tests.simulation.generic_link import GenericLink
 from tests.simulation.membership import SimMembership
@@ -43,13 +46,13 @@ from tests.simulation.numbering import MemoryEventCopies, WithoutNumbers
 from tests.simulation.plan import BY_HEADS, UNNUMBERED
 from tests.simulation.scheduler import SimRuntime
 
-__all__ = ["LETTERS", "SimShards"]
+__all__ = ["BY_LOG", "LETTERS", "SimShards"]
 
 LETTERS = "shop--orders--dlq"
 _BATCH_BYTES = 1_048_588
 _LIMITS = BatchLimits(6, 100_000, 4)
 _LEFT_OPEN_MS = 1_000.0
-_BY_LOG = {"wal": MemoryWalJournal, "binlog": MemoryBinlogJournal}
+BY_LOG = {"wal": MemoryWalJournal, "binlog": MemoryBinlogJournal}
 _SCANS = WatermarkSettings(
     delay_ms=50,
     backtrack_window_ms=2_000,
@@ -72,6 +75,7 @@ class SimShards:
         tokens: of witnesses.
         ordering: how the journal is read.
         deletes: the writers delete events after snapshots.
+        table: None without a clean-up.
     """
 
     owner: str
@@ -88,6 +92,7 @@ class SimShards:
     ordering: str
     compacted: tuple[str, ...] = ()
     deletes: bool = False
+    table: SimOutboxTable | None = None
 
     def interrupt(self) -> None:
         pass
@@ -115,8 +120,13 @@ class SimShards:
         topics = MemoryTopics(self.link, self.partitions)
         heads = HeadRecords(self.facts[HEADS]) if self.ordering in BY_HEADS else None
         published = MemoryHeads(self.link, HEADS, self._heads_partitions(shard))
+        journal: JournalReader = JournalLink(self._journal(shard, published), self.network)
+        queue = None
+        if self.table is not None:
+            queue = self._queue_writer(self.table, published) if shard == 0 else None
+            journal = QueueingReader(journal, self.table, queue, self.runtime)
         reader = ShardReader(
-            JournalLink(self._journal(shard, published), self.network),
+            journal,
             ShardOutput(
                 RowEncoder(names, "/shop/orders", late=self.late, block_rows=3),
                 TopicCatalog(topics, names, "shop--", 50, self.shards),
@@ -163,7 +173,17 @@ class SimShards:
             self.runtime,
             None if heads is None else HeadsOutput(heads, published.take_recalled_ends),
         )
-        return RelayDriver(machine, reader, shard_publisher, self.runtime)
+        on_commit = queue.note_commit if queue else None
+        return RelayDriver(machine, reader, shard_publisher, self.runtime, on_commit=on_commit)
+
+    def _queue_writer(self, table: SimOutboxTable, heads: MemoryHeads) -> QueueWriter:
+        """This log is never purged, and no replica changes its order."""
+
+        def open_reader() -> JournalReader:
+            table.oracle.note_reading_again()
+            return JournalLink(self._journal(0, heads), self.network)
+
+        return QueueWriter(table, EarlierLog(lambda _: None, open_reader, tuple), self.runtime)
 
     def _journal(self, shard: int, heads: MemoryHeads) -> JournalReader:
         limits, token = PageLimits(5, 10_000), lambda: f"witness-{next(self.tokens)}"
@@ -181,7 +201,7 @@ class SimShards:
             counted = self.ordering == "counter"
             generic = GenericLink(self.database, self.network, token, shard, counted=counted)
             return GapsJournal(generic, limits, clock_ms=self.runtime.clock_ms)
-        kind = _BY_LOG.get(UNNUMBERED.get(self.ordering, self.ordering), MemoryJournal)
+        kind = BY_LOG.get(UNNUMBERED.get(self.ordering, self.ordering), MemoryJournal)
         journal = kind(
             app="shop",
             name="orders",
@@ -196,7 +216,7 @@ class SimShards:
         return range(shard, self.facts[HEADS].partitions, self.shards)
 
     def _settings(self, shard: int) -> RelaySettings:
-        return RelaySettings(
+        settings = RelaySettings(
             app="shop",
             journal="orders",
             owner=self.owner,
@@ -209,6 +229,7 @@ class SimShards:
             shard=shard,
             shards=self.shards,
         )
+        return settings if self.table is None else replace(settings, idle_commit_ms=400)
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,14 +13,15 @@ import pytest
 from tests.simulation.all_mutations import MUTATIONS
 from tests.simulation.journal_mutations import any_shard_starts_first
 from tests.simulation.mutation import Mutation
-from tests.simulation.plan import BY_HEADS, FAULTS, Plan
+from tests.simulation.plan import BY_HEADS, FAULTS, UNNUMBERED, Plan
 from tests.simulation.shrinking import shrink
 from tests.simulation.silence import silenced
 from tests.simulation.world import Result, run_plan
 
 
 def _alone(seed: int) -> Plan:
-    return Plan.of_seed(seed).without_other_producers().without_compaction().without_snapshots()
+    plan = Plan.of_seed(seed).without_other_producers().without_compaction()
+    return plan.without_snapshots().without_clean_up()
 
 
 def _plain(seed: int) -> Plan:
@@ -156,6 +157,15 @@ def test_each_event_of_writers_that_delete_is_published_or_counted(ordering):
     results = [run_plan(replace(plan, faults=plan.faults | {"snapshots"})) for plan in plans]
     assert [(r.failure, r.plan.command) for r in results if r.failure] == []
     for counted in ("snapshots", "deleted_before_init", "deleted_unpublished"):
+        assert sum(result.counts[counted] for result in results), counted
+
+
+@pytest.mark.parametrize("ordering", UNNUMBERED)
+def test_the_clean_up_takes_only_published_rows_and_leaves_none(ordering):
+    plans = [replace(Plan.of_seed(seed), ordering=ordering, projections=0) for seed in range(12)]
+    results = [run_plan(replace(plan, faults=plan.faults | {"clean_up"})) for plan in plans]
+    assert [(r.failure, r.plan.command) for r in results if r.failure] == []
+    for counted in ("clean_up", "read_again", "released"):
         assert sum(result.counts[counted] for result in results), counted
 
 

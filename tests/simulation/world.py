@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from unittest.mock import patch
 
 from bridge.errors import OperatorError
+from tests.simulation.clean_up import at_simulated_pace, waiting_rows
 from tests.simulation.cluster import CountingDatabase, SimBroker, SimDatabase
 from tests.simulation.coordinator import Coordinator
 from tests.simulation.handlers import Handlers
@@ -24,6 +25,9 @@ __all__ = ["Result", "World", "run_plan"]
 
 _QUIET_STEPS = 40_000
 """Once nothing fails any more, so many may pass without an event being published or applied."""
+
+_CLEANING_STEPS = 20_000
+"""Once all events are published, the clean-up has so many for the last rows."""
 
 _STOP_LIMIT_MS = 120_000.0
 """How long a process may take to stop under the worst faults."""
@@ -88,6 +92,7 @@ class World:
             self._groups[0],
             self._database,
             self._network,
+            self.oracle,
             self.counts,
         )
         projections = Projections(
@@ -136,6 +141,8 @@ class World:
         self._nemesis.end()
         if not self.oracle.needs_operator:
             self._expect_everything()
+        if plan.cleans_up:
+            self._expect_empty_table()
         if self.oracle.needs_operator:  # also by a commit that was under way during a failover
             self._expect_refusal()
 
@@ -250,6 +257,18 @@ class World:
         if not oracle.needs_operator:
             oracle.require(not self._uncounted(), "events are counted as lost that are not")
 
+    def _expect_empty_table(self) -> None:
+        """Only the rows without a topic may stay."""
+        limit = self._steps + _CLEANING_STEPS
+        while not self.oracle.needs_operator:
+            if not (left := [row[:2] for row in waiting_rows(self._database) if row.tags]):
+                return
+            self.oracle.require(self._steps < limit, f"never cleaned up: {left}")
+            for _ in range(50):
+                self._operator.release(self._scheduler.now_ms)
+                self._keep_alive(relays=1)
+                self._step()
+
     def _uncounted(self) -> int:
         return self.oracle.uncounted() if self._plan.deletes else 0
 
@@ -281,7 +300,10 @@ def run_plan(plan: Plan) -> Result:
     world = World(plan)
     failure = None
     try:
-        with patch("bridge.journals.watermark.journal.report_loss", world.note_report):
+        with (
+            patch("bridge.journals.watermark.journal.report_loss", world.note_report),
+            at_simulated_pace(),
+        ):
             world.run()
     except BaseException as e:  # whatever it is, the seed has found it
         if isinstance(e, KeyboardInterrupt):

@@ -23,7 +23,7 @@ class MemoryWalJournal(MemoryReader):
             self._database.flush()
             if cursor is None:
                 begin = len(self._database.durable()) if self._start == "now" else 0
-                return Attached(identity, self._after(begin), ())
+                return Attached(identity, self.after(begin), ())
             position = self._require_position(cursor.position)
             passed = [RowKey(*row[:2]) for row in self._rows() if position.took(row.place)]
             return Attached(identity, position, passed[-RECENT_EVENTS:])
@@ -35,7 +35,7 @@ class MemoryWalJournal(MemoryReader):
             here = self._require_position(position)
             unread = [row for row in self._rows() if not here.took(row.place)]
             rows, more = self._cut(unread)
-            end = self._after(len(self._database.durable()))
+            end = self.after(len(self._database.durable()))
             end = here.after_row(rows[-1].place) if more else end
             return LivePage(rows, here, end, drained=not more, log=self._log)
 
@@ -45,7 +45,9 @@ class MemoryWalJournal(MemoryReader):
             for number, row in enumerate(stored, start=1):
                 yield row.row._replace(place=self._sort_key(lsn, number))
 
-    def _after(self, transactions: int) -> WalPosition | BinlogPosition:
+    @staticmethod
+    def after(transactions: int) -> WalPosition | BinlogPosition:
+        """Return the position after so many transactions."""
         return WalPosition(transactions)
 
     def _sort_key(self, transactions: int, number: int) -> SortKey:
@@ -53,7 +55,7 @@ class MemoryWalJournal(MemoryReader):
         return (transactions, number)
 
     def _require_position(self, position: Position) -> WalPosition | BinlogPosition:
-        kind = type(self._after(0))
+        kind = type(self.after(0))
         if not isinstance(position, kind):
             raise self._wrong_position(position)
         return position
@@ -62,10 +64,11 @@ class MemoryWalJournal(MemoryReader):
 class MemoryBinlogJournal(MemoryWalJournal):
     """The same with GTIDs as positions; transactions alternate between two domains."""
 
-    def _after(self, transactions: int) -> BinlogPosition:
+    @staticmethod
+    def after(transactions: int) -> BinlogPosition:
         numbers = ((transactions + 1) // 2, transactions // 2)
         last = tuple(Gtid(domain, 1, number) for domain, number in enumerate(numbers) if number)
         return BinlogPosition(GtidState(last))
 
     def _sort_key(self, transactions: int, number: int) -> SortKey:
-        return (str(self._after(transactions).taken), number)
+        return (str(self.after(transactions).taken), number)
