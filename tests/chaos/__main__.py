@@ -11,7 +11,7 @@ from tests.chaos.journals import JOURNALS, ChaosTarget
 from tests.chaos.rolling import restart_in_turn
 from tests.chaos.running import Report, run
 
-_USUAL = ("bridge", "cleaned-wal-shaped", "mariadb-cleaned-binlog")
+_USUAL = ("bridge", "cleaned-wal-shaped", "mariadb-cleaned-binlog-marking")
 
 
 def main() -> None:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, shaped
+from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, marking, shaped
 from tests.hostile.mysql import MYSQL_BRIDGE, MYSQL_BRIDGE_BINLOG, MysqlTarget
 from tests.hostile.targets import BRIDGE, BRIDGE_GAPS, BRIDGE_WAL, COUNTED, GENERIC, HostileTarget
 from tests.integration.cassandra_load import CASSANDRA, CassandraLoad, CassandraTarget
@@ -27,7 +27,7 @@ _TARGETS: tuple[ChaosTarget, ...] = (
     BRIDGE,
     BRIDGE_GAPS,
     BRIDGE_WAL,
-    CLEANED_WAL,
+    marking(CLEANED_WAL),
     shaped(CLEANED_WAL),
     COUNTED,
     GENERIC,
@@ -35,7 +35,7 @@ _TARGETS: tuple[ChaosTarget, ...] = (
     MYSQL_BRIDGE.on("mysql"),
     MYSQL_BRIDGE_BINLOG.on("mariadb"),
     MYSQL_BRIDGE_BINLOG.on("mysql"),
-    CLEANED_BINLOG.on("mariadb"),
+    marking(CLEANED_BINLOG).on("mariadb"),
     CLEANED_BINLOG.on("mysql"),
     CASSANDRA,
 )

@@ -175,7 +175,10 @@ def _judge(stage: Stage, written: Sequence[Event], other: OtherService) -> None:
     differences = {
         k.key: verified[k.key] for k in FindingKind if k.is_difference and verified[k.key]
     }
-    assert differences == {"unexpected": len(foreign)}, verified
+    if stage.target.journal.get("mark_sent"):  # a former poller's topics may have others' records
+        assert (differences, verified["foreign"]) == ({}, len(foreign)), verified
+    else:
+        assert differences == {"unexpected": len(foreign)}, verified
 
 
 def _inject(kind: str, targets: FaultTargets, deliveries: Deliveries) -> float:

@@ -18,7 +18,7 @@ from tests.failover.scenario import (
     pass_switch_overs_when_safe,
     two_relays,
 )
-from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, shaped
+from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, marking, shaped
 from tests.hostile.mysql import MYSQL_BRIDGE
 from tests.hostile.targets import BRIDGE
 from tests.integration.cleaned_stage import open_stage
@@ -110,12 +110,13 @@ def test_relays_pass_switch_overs_and_kills_without_a_command(
 @pytest.mark.parametrize(
     ("product", "target", "switch_overs", "kills"),
     [
-        pytest.param("postgresql", CLEANED_WAL, 5, 5, id="postgresql"),
+        pytest.param("postgresql", CLEANED_WAL, 2, 3, id="postgresql"),
+        pytest.param("postgresql", marking(CLEANED_WAL), 2, 2, id="postgresql-marking"),
         pytest.param("mysql", CLEANED_BINLOG, 5, 5, id="mysql"),
-        pytest.param("mariadb", shaped(CLEANED_BINLOG), 3, 0, id="mariadb-shaped"),
+        pytest.param("mariadb", marking(shaped(CLEANED_BINLOG)), 3, 0, id="mariadb-shaped-marking"),
     ],
 )
-def test_the_clean_up_empties_the_table_through_switch_overs_and_kills(
+def test_the_clean_up_leaves_no_row_through_switch_overs_and_kills(
     start: Start, product: str, target, switch_overs: int, kills: int
 ) -> None:
     ordering = target.journal["ordering"]

@@ -9,7 +9,15 @@ from typing import Any
 from tests.hostile.mysql import MysqlTarget
 from tests.hostile.targets import StoredJournal, Target
 
-__all__ = ["CLEANED_BINLOG", "CLEANED_WAL", "envelope_of", "is_cleaned", "shaped"]
+__all__ = [
+    "CLEANED_BINLOG",
+    "CLEANED_WAL",
+    "envelope_of",
+    "is_cleaned",
+    "marking",
+    "shaped",
+    "waiting_rows",
+]
 
 
 _COLUMNS = (
@@ -18,7 +26,7 @@ _COLUMNS = (
 _EVENTS = f"CREATE TABLE events ({_COLUMNS}, PRIMARY KEY (persistence_id, sequence_nr))"
 _OUTBOX = (
     f"CREATE TABLE outbox (id {{serial}} PRIMARY KEY, {_COLUMNS}, "
-    "created_at {time} NOT NULL DEFAULT CURRENT_TIMESTAMP(3))"
+    "created_at {time} NOT NULL DEFAULT CURRENT_TIMESTAMP(3), sent_at {time} NULL)"
 )
 _INDEX = "CREATE INDEX outbox_age ON outbox (created_at)"
 _INSERTS = tuple(
@@ -69,6 +77,18 @@ def shaped[T: (Target, MysqlTarget)](target: T) -> T:
     return replace(
         target, name=f"{target.name}-shaped", journal={**target.journal, "records": _SHAPE}
     )
+
+
+def marking[T: (Target, MysqlTarget)](target: T) -> T:
+    """Return the same journal, whose published rows are marked as sent, and stay."""
+    journal: dict[str, Any] = {**target.journal, "delete_after_ms": None, "mark_sent": True}
+    journal["columns"] = {**journal["columns"], "sent": "sent_at"}
+    return replace(target, name=f"{target.name}-marking", journal=journal)
+
+
+def waiting_rows(columns: str) -> str:
+    """Return a query of the rows that the clean-up has neither deleted nor marked."""
+    return f"SELECT {columns} FROM outbox WHERE sent_at IS NULL"
 
 
 def envelope_of(payload: Any) -> Any:

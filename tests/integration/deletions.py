@@ -1,7 +1,7 @@
-"""Checks that the clean-up deletes no row before its records are in their topics.
+"""Checks that the clean-up deletes or marks no row before its records are in their topics.
 
 The end of a run cannot show that, because the log has the event even if its row is gone. So a
-thread notes which rows are gone, and then where the partitions end.
+thread notes which rows are gone or marked, and then where the partitions end.
 """
 
 import threading
@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import psycopg
 import pymysql
 
-from tests.hostile.cleaned import is_cleaned
+from tests.hostile.cleaned import is_cleaned, waiting_rows
 from tests.hostile.consumer import Ends, TopicReader
 from tests.hostile.events import EventId, Record
 from tests.integration.stage import Stage, event_ids
@@ -22,10 +22,10 @@ __all__ = ["Sample", "deleted_early", "deletions_checked"]
 
 _EMPTY_LIMIT_S = 180.0
 _PERIOD_S = 0.5
-_LAST_DELETED = """SELECT persistence_id, max(sequence_nr)
+_LAST_DELETED = f"""SELECT persistence_id, max(sequence_nr)
 FROM (SELECT persistence_id, sequence_nr
       FROM (SELECT persistence_id, sequence_nr FROM events
-            UNION ALL SELECT persistence_id, sequence_nr FROM outbox) AS both_tables
+            UNION ALL {waiting_rows("persistence_id, sequence_nr")}) AS both_tables
       GROUP BY persistence_id, sequence_nr HAVING count(*) = 1) AS deleted
 GROUP BY persistence_id"""
 _OUTAGES = (psycopg.Error, pymysql.Error, TimeoutError, AssertionError)
@@ -45,7 +45,7 @@ def deletions_checked(stage: Stage) -> Iterator[None]:
     End the block after the writers have stopped, and before the relays do.
 
     Raises:
-        AssertionError: a row was deleted too early, or the table does not become empty.
+        AssertionError: a row was deleted or marked too early, or one never is.
     """
     if not is_cleaned(stage.target):
         yield
@@ -55,8 +55,13 @@ def deletions_checked(stage: Stage) -> Iterator[None]:
     thread.start()
     try:
         yield
-        empty = "the clean-up has emptied the table"
-        wait_until(lambda: not _query(stage, "SELECT 1 FROM outbox LIMIT 1"), _EMPTY_LIMIT_S, empty)
+        empty, any_row = "the clean-up has left no row", f"{waiting_rows('1')} LIMIT 1"
+        wait_until(lambda: not _query(stage, any_row), _EMPTY_LIMIT_S, empty)
+        if stage.target.journal.get("mark_sent"):
+            rows, events = (
+                _query(stage, f"SELECT count(*) FROM {n}") for n in ("outbox", "events")
+            )
+            assert rows == events, "marked rows were deleted"
         enough = len(samples) + 2
         wait_until(lambda: len(samples) >= enough, _EMPTY_LIMIT_S, "a sample of the empty table")
     finally:

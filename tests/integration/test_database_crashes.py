@@ -3,10 +3,11 @@
 from collections.abc import Mapping
 from contextlib import closing
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, shaped
+from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, marking, shaped, waiting_rows
 from tests.hostile.relays import Relay
 from tests.integration.cleaned_stage import open_stage
 from tests.integration.deletions import deletions_checked
@@ -18,11 +19,17 @@ from tests.waiting import wait_until
 
 _ROWS_BETWEEN = 250
 _UNFLUSHED = {"synchronous_commit": "off", "wal_writer_delay": "10s"}
-_KILLS_BESIDE_CLEAN_UP = [
-    pytest.param(3, marks=pytest.mark.timeout(600)),
+
+
+def _beside_clean_up(few: Any, many: Any) -> pytest.MarkDecorator:
+    """Crash one journal a few times, and another often. One deletes, and the other marks."""
     # Each crash interrupts a round, and a busy machine spaces the rounds out.
-    pytest.param(12, marks=[pytest.mark.slow, pytest.mark.timeout(1_200)]),
-]
+    slow = [pytest.mark.slow, pytest.mark.timeout(1_200)]
+    cases = [
+        pytest.param(few, 3, marks=pytest.mark.timeout(600), id=few.name),
+        pytest.param(many, 12, marks=slow, id=many.name),
+    ]
+    return pytest.mark.parametrize(("target", "kills"), cases)
 
 
 @pytest.mark.parametrize(
@@ -55,20 +62,20 @@ def test_a_crash_of_the_database_loses_nothing_and_leaves_nothing_that_vanished(
     stage.judge()
 
 
-@pytest.mark.parametrize("kills", _KILLS_BESIDE_CLEAN_UP)
-def test_the_clean_up_survives_crashes_of_postgresql(kills, private_postgres, kafka, app, tmp_path):
-    _crash_beside_clean_up(
-        private_postgres(_UNFLUSHED), shaped(CLEANED_WAL), kills, kafka, app, tmp_path
-    )
+@_beside_clean_up(shaped(CLEANED_WAL), marking(CLEANED_WAL))
+def test_the_clean_up_survives_crashes_of_postgresql(
+    target, kills, private_postgres, kafka, app, tmp_path
+):
+    _crash_beside_clean_up(private_postgres(_UNFLUSHED), target, kills, kafka, app, tmp_path)
 
 
-@pytest.mark.parametrize("kills", _KILLS_BESIDE_CLEAN_UP)
-def test_the_clean_up_survives_crashes_of_mysql(kills, private_mysql, kafka, app, tmp_path):
-    _crash_beside_clean_up(private_mysql(READABLE_LOG), CLEANED_BINLOG, kills, kafka, app, tmp_path)
+@_beside_clean_up(marking(CLEANED_BINLOG), CLEANED_BINLOG)
+def test_the_clean_up_survives_crashes_of_mysql(target, kills, private_mysql, kafka, app, tmp_path):
+    _crash_beside_clean_up(private_mysql(READABLE_LOG), target, kills, kafka, app, tmp_path)
 
 
 def _crash_beside_clean_up(server, target, kills, kafka, app, tmp_path):
-    """Require that no event suffers, no row is deleted early, and none is left."""
+    """Require that no event suffers, no row is deleted or marked early, and none is left."""
     url, servers = server.create_database(), kafka.bootstrap_servers
     stage = open_stage(tmp_path, url, servers, app, target=target, more=DEFAULTS)
     with stage.relay("a") as first, stage.relay("b") as second, deletions_checked(stage):
@@ -90,10 +97,10 @@ def _wait_for_a_deletion(stage: Stage, relay: Relay) -> None:
 
         def oldest() -> int | None:
             relay.check_alive()
-            return next(iter(connection.execute("SELECT min(id) FROM outbox")))[0]
+            return next(iter(connection.execute(waiting_rows("min(id)"))))[0]
 
         before = oldest()
-        wait_until(lambda: oldest() != before, 120, "the clean-up deletes rows")
+        wait_until(lambda: oldest() != before, 120, "the clean-up deletes or marks rows")
 
 
 def _crash(server: PostgresServer, stage: Stage, load: Load, relay: Relay) -> None:

@@ -7,7 +7,7 @@ import time
 from functools import partial
 from pathlib import Path
 
-from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, shaped
+from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, marking, shaped
 from tests.hostile.mysql import MYSQL_BRIDGE, MYSQL_BRIDGE_BINLOG
 from tests.hostile.targets import BRIDGE, BRIDGE_WAL
 from tests.integration.proxy import Proxy
@@ -44,7 +44,7 @@ def main() -> None:
             [
                 (BRIDGE, postgres.create_database()),
                 (BRIDGE_WAL, postgres.create_database()),
-                (CLEANED_WAL, postgres.create_database()),
+                (marking(CLEANED_WAL), postgres.create_database()),
                 (shaped(CLEANED_BINLOG).on("mariadb"), mariadb.create_database()),
                 (MYSQL_BRIDGE.on("mariadb"), mariadb.create_database()),
                 (MYSQL_BRIDGE_BINLOG.on("mariadb"), mariadb.create_database()),
