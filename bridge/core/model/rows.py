@@ -154,7 +154,7 @@ class Page:
     """Rows in publishing order, and their position in the journal.
 
     Attributes:
-        rows: the rows, possibly none.
+        rows: possibly none. The readers of SQL databases return ordinary rows as `Rows`.
         window: the base for the rows' sort keys: the position after row `i` is
             ``window.after_row(rows[i].place)``.
         end: the position after all rows; beyond the last row if its window is exhausted.

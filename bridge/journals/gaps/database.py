@@ -66,7 +66,7 @@ class GapsDatabase(SentinelStore, Protocol):
 
     def read(
         self, above: int, missing: IdRanges, limits: PageLimits
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         """Return a page of rows with an id over `above` or in `missing`, and whether more exist.
 
         It must use *one* statement, and so one snapshot. Rows come in id order, and a row's sort

@@ -17,6 +17,7 @@ from bridge.core.gaps import (
     never_allocated,
     rows_within_gap_limit,
 )
+from bridge.core.model.columns import Rows
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.positions import GapsPosition, Position
@@ -113,8 +114,8 @@ class GapsJournal:
         self._id_reuse = None
         self._database.close()
 
-    def _page(self, position: GapsPosition, rows: list[JournalRow], more: bool) -> Page:
-        ids = [int(row.place[0]) for row in rows]
+    def _page(self, position: GapsPosition, rows: Sequence[JournalRow], more: bool) -> Page:
+        ids = [int(place[0]) for place in Rows.of(rows).places]
         count = rows_within_gap_limit(position, ids)
         end = position.after_ids(ids[:count])
         not_there = end.missing - IdRanges.of(ids[count:])

@@ -112,7 +112,7 @@ class GenericDatabase:
 
     def read(
         self, above: int, missing: IdRanges, limits: PageLimits
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         """Use several statements; `page_assembly` explains why that equals one snapshot."""
         return self._pages().by_id(above, missing, limits)
 

@@ -6,7 +6,7 @@ earlier, so the same snapshot or a later one sees it. Rows are returned in id or
 before a row that it depends on.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from typing import Final, Protocol
@@ -25,14 +25,14 @@ IDS_AT_ONCE: Final = 500
 class IdPage:
     """Rows in the order of their ids, and whether more follow."""
 
-    rows: list[JournalRow]
+    rows: Sequence[JournalRow]
     more: bool
 
     def after(self, lower: IdPage, limits: PageLimits) -> IdPage:
         """Append these rows to a page with lower ids, within the limits."""
         if lower.more:
             return lower
-        rows = lower.rows + self.rows
+        rows = [*lower.rows, *self.rows]
         room = limits.max_bytes
         for count, row in enumerate(rows):
             room -= _size(row)

@@ -39,14 +39,14 @@ class GenericPageReader:
 
     def by_id(
         self, above: int, missing: IdRanges, limits: PageLimits
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         """Implement `GapsDatabase.read`."""
         found = page_by_id(self, above, missing, limits)
         return found.rows, found.more
 
     def entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         """Return a page of an entity's events in sequence number order, and whether more follow."""
         number = self._events.sequence_nr
         wanted = (self._events.persistence_id == persistence_id) & number.between(first, last)

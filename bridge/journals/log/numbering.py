@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
+from bridge.core.model.columns import Rows
 from bridge.core.model.losses import LossCause
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition
@@ -112,7 +113,7 @@ def with_missing(page: Page, count: Callable[[int, int], int], highest: int = 2*
     last = (
         min(highest, last_number(page.end)) if isinstance(page.end, BackfillPosition) else highest
     )
-    found = len({row.sequence_nr for row in page.rows if after < row.sequence_nr <= last})
+    found = len({number for number in Rows.of(page.rows).sequence_nrs if after < number <= last})
     if found >= last - after:
         return page
     return replace(page, missing=page.missing + max(0, count(after, last) - found))

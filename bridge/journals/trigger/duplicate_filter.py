@@ -15,10 +15,10 @@ deleted a stream and begun it again.
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from itertools import filterfalse
-from operator import itemgetter
 from statistics import median
 from typing import Protocol
 
+from bridge.core.model.columns import Rows
 from bridge.core.model.rows import JournalRow, Page, RowKey, UnreadableRow
 from bridge.core.relay.dedupe import REUSED_NUMBER
 from bridge.journals.trigger.purged_keys import CopyDigest
@@ -94,14 +94,13 @@ class DuplicateFilter:
 
     def without(self, rows: Sequence[JournalRow]) -> Sequence[JournalRow]:
         """Return the rows whose events were not purged before; `rows` itself if none was."""
-        heads = self._heads
+        heads, columns = self._heads, Rows.of(rows)
         if len(heads) > MAX_ENTITIES:
             heads.clear()
-        unknown = set(filterfalse(heads.__contains__, map(itemgetter(0), rows)))
+        unknown = set(filterfalse(heads.__contains__, columns.persistence_ids))
         purged = self._purged.up_to(unknown) if unknown else {}
         candidates = []
-        for row in rows:
-            pid, number = row[0], row[1]
+        for pid, number in zip(columns.persistence_ids, columns.sequence_nrs, strict=True):
             if number > (heads[pid] if pid in heads else purged.get(pid, -1)):
                 heads[pid] = number
             else:

@@ -1,5 +1,7 @@
 """Read the rows from before the installation, page by page."""
 
+from collections.abc import Sequence
+
 from bridge.core.model.positions import BackfillPosition
 from bridge.core.model.rows import JournalRow
 from bridge.journals.mysql.db.row_fetcher import RowFetcher
@@ -32,7 +34,9 @@ class MysqlBackfill:
         by_entity = bool(self._session.value(self._statements.get("backfill", "times_go_back")))
         return BackfillPosition(by_entity)
 
-    def read(self, position: BackfillPosition, limits: PageLimits) -> tuple[list[JournalRow], bool]:
+    def read(
+        self, position: BackfillPosition, limits: PageLimits
+    ) -> tuple[Sequence[JournalRow], bool]:
         """Return a page of the rows after `position`, and whether more follow."""
         if self._at != position:
             self._sort(position)

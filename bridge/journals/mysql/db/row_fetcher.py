@@ -69,7 +69,7 @@ class RowFetcher:
         params: Mapping[str, object],
         limits: PageLimits,
         make: RowMaker | None = None,
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         """Return the rows of a statement with a parameter ``limit``, and whether more follow."""
         while True:
             # One row more than a page shows whether more follow.
@@ -80,7 +80,7 @@ class RowFetcher:
 
     def _take(
         self, found: Sequence[RawRow], make: RowMaker, limits: PageLimits
-    ) -> tuple[list[JournalRow], int]:
+    ) -> tuple[Sequence[JournalRow], int]:
         inline = self._sql.inline_bytes
         raw = _inline_columns(found, inline) if found else None
         if raw and (page := take_columns(raw, make, limits)):

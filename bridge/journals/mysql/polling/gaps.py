@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
+from bridge.core.model.columns import Rows
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import IdRange, IdRanges
 from bridge.core.model.positions import BackfillPosition, GapsPosition
@@ -182,7 +183,7 @@ class MysqlDatabase:
 
     def read(
         self, above: int, missing: IdRanges, limits: PageLimits
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         live = self._live()
         params: dict[str, object] = {}
         if len(missing.ranges) > MAX_INLINE_GAPS:
@@ -250,9 +251,9 @@ class MysqlDatabase:
 
     def without_repeats(self, page: Page) -> Page:
         """Replace the rows that stand for repeated rows by the keys of the earlier events."""
-        ids = [row.place[0] for row in page.rows if row.persistence_id == REPEATED]
-        if not (ids and self._table.has_keys):
+        if not (self._table.has_keys and REPEATED in Rows.of(page.rows).persistence_ids):
             return page
+        ids = [row.place[0] for row in page.rows if row.persistence_id == REPEATED]
         found = self._query("repeated", ids=json.dumps(ids))
         keys = {id_: RowKey(pid, number) for id_, pid, number in found}
         rows = [row for row in page.rows if row.place[0] not in keys]

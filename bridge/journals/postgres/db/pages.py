@@ -83,7 +83,7 @@ class CatchUpCursor:
 
 def read_rows(
     conn: Connection[TupleRow], queries: ReadQueries, limits: PageLimits, query: Query
-) -> tuple[list[JournalRow], bool]:
+) -> tuple[Sequence[JournalRow], bool]:
     """Return a page of a query's rows in its order, and whether more follow.
 
     Args:
@@ -105,7 +105,7 @@ def fetch_all(conn: Connection[TupleRow], query: Query, limit: int) -> list[RawR
 
 def take_rows(
     conn: Connection[TupleRow], queries: ReadQueries, limits: PageLimits, found: Sequence[RawRow]
-) -> tuple[list[JournalRow], int]:
+) -> tuple[Sequence[JournalRow], int]:
     """Return a page from the start of `found`, and how many raw rows it used up."""
     return take_page(found, queries.row_maker, partial(_content, conn, queries), limits)
 
@@ -150,7 +150,7 @@ class PostgresPageReader:
         end: Position = then if last is None else position.after_row(last)
         return Page(rows, position, end, drained=False, log=barrier.log(log))
 
-    def _next_rows(self, position: BackfillPosition) -> tuple[list[JournalRow], SortKey | None]:
+    def _next_rows(self, position: BackfillPosition) -> tuple[Sequence[JournalRow], SortKey | None]:
         """Return the rows after `position`, and the sort key to resume from; None at the end."""
         if self._at != position:
             self._open(position)

@@ -92,7 +92,7 @@ class PostgresGaps(PollingReader):
 
     def read(
         self, above: int, missing: IdRanges, limits: PageLimits
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         """Read a page. After a full one, request at most twice as many rows as it held.
 
         Rows that exceed the page's bytes are discarded, and would otherwise be fetched repeatedly.
@@ -110,7 +110,7 @@ class PostgresGaps(PollingReader):
 
     def read_entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         return self._rows(self._queries.entity(persistence_id, first, last), limits)
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
@@ -131,7 +131,7 @@ class PostgresGaps(PollingReader):
         super().close()
         self._conn = None
 
-    def _rows(self, query: Query, limits: PageLimits) -> tuple[list[JournalRow], bool]:
+    def _rows(self, query: Query, limits: PageLimits) -> tuple[Sequence[JournalRow], bool]:
         conn = self._live()
         if self._watch is None:
             raise not_connected(self.display_name)

@@ -119,7 +119,7 @@ class PostgresJournal(PollingReader):
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         conn, _, watch = self._live()
         with self._errors():
             query = self._queries.entity(persistence_id, first, last)

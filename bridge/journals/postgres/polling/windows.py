@@ -5,6 +5,7 @@ sorts only the keys, and each page's rows are then fetched by their location. So
 sorted on disk, and those of other shards are not fetched.
 """
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from psycopg import Connection
@@ -35,7 +36,7 @@ class WindowPage(NamedTuple):
         last: the sort key to resume from; None at the end of the window.
     """
 
-    rows: list[JournalRow]
+    rows: Sequence[JournalRow]
     skipped: int
     last: SortKey | None
 

@@ -15,6 +15,7 @@ from typing import Any
 
 import simplejson
 
+from bridge.core.model.columns import Rows, SortKeys
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
 from bridge.core.model.rows import JournalRow, UnreadableRow, new_row
 from bridge.errors import shortened
@@ -98,7 +99,7 @@ class RowMapper:
         row = JournalRow("", 0, payload, (), 0, event_type, media_type, (), key)
         return _checked_row(fields_of(raw), row, self._tags_of, self._metadata_of)
 
-    def of_columns(self, columns: Sequence[Sequence[Any]]) -> list[JournalRow] | None:
+    def of_columns(self, columns: Sequence[Sequence[Any]]) -> Rows | None:
         """Convert the columns of raw rows that have payloads; None if any row is unusual."""
         ids, numbers, payloads, _, tags, times, event_types, media_types, metadata = columns[
             :SORT_KEY
@@ -120,9 +121,9 @@ class RowMapper:
             event_types = list(map(manifest, payloads)) if may_have_type else [None] * len(ids)
         if not self._stores_type:
             media_types = [media_type or self._content_type for media_type in media_types]
-        keys = zip(*columns[SORT_KEY:], strict=True) if columns[SORT_KEY:] else [()] * len(ids)
-        parsed = (map(tags_of.get, tags), times, event_types, media_types, pairs, keys)
-        return list(map(new_row, zip(ids, numbers, payloads, *parsed, strict=True)))
+        keys = SortKeys(columns[SORT_KEY:]) if columns[SORT_KEY:] else [()] * len(ids)
+        tags = list(map(tags_of.__getitem__, tags))
+        return Rows(ids, numbers, payloads, tags, times, event_types, media_types, pairs, keys)
 
 
 def _are_usable_ids(ids: Sequence[str]) -> bool:

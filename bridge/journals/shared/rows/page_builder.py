@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import accumulate, islice
 from typing import Any, NamedTuple
 
+from bridge.core.model.columns import Rows
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.journals.shared.rows.mapper import RowMaker, RowMapper
@@ -54,7 +55,7 @@ FetchContent = Callable[[RawRow], Content | None]
 
 def take_page(
     found: Iterable[RawRow], make: RowMaker, fetch: FetchContent | None, limits: PageLimits
-) -> tuple[list[JournalRow], int]:
+) -> tuple[Sequence[JournalRow], int]:
     """Return a page from the start of `found`, and how many raw rows it used up.
 
     Args:
@@ -84,7 +85,7 @@ def take_page(
 
 def take_columns(
     columns: Sequence[Sequence[Any]], make: RowMaker, limits: PageLimits
-) -> list[JournalRow] | None:
+) -> Rows | None:
     """Return what `take_page` would, from the columns of its rows; None if any row is unusual."""
     sizes = columns[SIZE]
     if not isinstance(make, RowMapper) or not all(columns[PAYLOAD]) or not all(sizes):

@@ -6,7 +6,7 @@ WAL resets.
 """
 
 import sqlite3
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import cache
 from itertools import count
@@ -40,7 +40,9 @@ class SqlitePageReader:
         self._backfill_at: BackfillPosition | None = None
         self._backfill_number = 0
 
-    def read(self, position: SequencePosition | BackfillPosition) -> tuple[list[JournalRow], bool]:
+    def read(
+        self, position: SequencePosition | BackfillPosition
+    ) -> tuple[Sequence[JournalRow], bool]:
         """Return the rows after `position`, and whether more follow."""
         if isinstance(position, BackfillPosition):
             return self._read_backfill(position)
@@ -48,13 +50,13 @@ class SqlitePageReader:
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         """Return events of one entity, and whether more follow."""
         conditions, params = entity_lookup(self._table, persistence_id, first, last)
         statement = "entity" if self._table.install is None else "entity_outbox"
         return self._page(statement, params, self._make, **conditions)
 
-    def _read_backfill(self, position: BackfillPosition) -> tuple[list[JournalRow], bool]:
+    def _read_backfill(self, position: BackfillPosition) -> tuple[Sequence[JournalRow], bool]:
         if self._backfill_at != position:
             self._sort_backfill(position)
         number = self._backfill_number
@@ -72,7 +74,7 @@ class SqlitePageReader:
 
     def _page(
         self, name: str, params: Mapping[str, object], make: RowMaker, **values: str
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         # the extra row shows whether more follow
         params = {**params, "limit": self._limits.max_rows + 1}
         statement = self._sql("read", name, selected=self._sql("read", "columns"), **values)
@@ -90,7 +92,7 @@ class SqlitePageReader:
 
     def _take(
         self, found: Iterator[RawRow], make: RowMaker, fetch: FetchContent | None
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         stepped = count()
         counted = map(itemgetter(0), zip(found, stepped, strict=False))
         rows, used = take_page(counted, make, fetch, self._limits)

@@ -106,7 +106,7 @@ class SqliteJournal:
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         _, pages, _ = self._live()
         with database_errors(f"reading journal {self._table.table} in {self._path}"):
             return pages.read_entity(persistence_id, first, last)
