@@ -1,9 +1,9 @@
 """Seeded pages of irregular rows get the records that they have always got.
 
-`golden/encoder.json` has a digest of each format's records and reasons for parking. After an
+`recorded_bytes.json` has a digest of each format's records and reasons for parking. After an
 intended change, this renews them:
 
-    python -m tests.records.test_recorded_bytes > tests/records/golden/encoder.json
+    python -m tests.records.test_recorded_bytes > tests/records/recorded_bytes.json
 """
 
 import json
@@ -30,7 +30,7 @@ from tests.records.formats.test_blocks import _FORMATS
 from tests.records.formats.test_shaped import _config
 from tests.records.rows import facts
 
-_GOLDEN = Path(__file__).with_name("golden") / "encoder.json"
+_GOLDEN = Path(__file__).with_name("recorded_bytes.json")
 _SEEDS = 150
 _NOW_MS = 1_800_000_000_000
 _SHAPES = {
