@@ -85,7 +85,7 @@ SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint,
        ({table_version}),
        concat_ws(' ',
          current_setting('synchronous_standby_names'),
-         (SELECT wal_status || confirmed_flush_lsn::text FROM pg_catalog.pg_get_replication_slots()
+         (SELECT wal_status || confirmed_flush_lsn::text FROM pg_catalog.pg_replication_slots
           WHERE slot_name = {slot}),
          (SELECT xmin FROM pg_catalog.pg_publication WHERE pubname = {slot}),
          ARRAY(SELECT xmin FROM pg_catalog.pg_publication_rel WHERE prpubid = {publication}::oid))
