@@ -25,7 +25,7 @@ from bridge.config.values import (
 )
 from bridge.drivers.url_parts import scheme_of, with_scheme
 from bridge.errors import ConfigError
-from bridge.layouts import Layout, is_outbox_from_log
+from bridge.layouts import Layout
 
 __all__ = ["JournalKeys", "RiskName", "Watermark", "canonical_url"]
 
@@ -199,9 +199,20 @@ class JournalKeys(Section):
 
     @property
     def is_outbox_from_log(self) -> bool:
-        """Whether this is the main set-up; see `bridge.layouts.is_outbox_from_log`."""
+        """Whether this is the main set-up: an outbox table that is read from a database's log.
+
+        An outbox table has no sequence numbers, and without a trigger nothing in the database
+        assigns any. The code that tests this follows from that (decision 119):
+
+        - The relay counts the events in the order of the log, and keeps the count in its cursor.
+        - `bridge init` lists the existing rows in `bridge_before`, which gives them their numbers.
+        - A row does not show its number. So a record carries the row's event id in a header, by
+          which `verify` and a re-anchor match the two, and the clean-up needs a queue of the rows.
+        - No row can be found by its number, and the application may have deleted it at once. So a
+          parked event is copied to the dead-letter topic.
+        """
         layout = layout_of(self.layout, self.columns)
-        return is_outbox_from_log(layout, reads_log=self.ordering in ("wal", "binlog"))
+        return self.ordering in ("wal", "binlog") and layout.sequence_nr is None
 
     @property
     def cleans_up(self) -> bool:

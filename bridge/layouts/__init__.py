@@ -11,7 +11,6 @@ from bridge.layouts.model import (
     TagTable,
     TimeFormat,
 )
-from bridge.layouts.outbox_from_log import is_outbox_from_log
 from bridge.layouts.references import Reference, reference
 
 __all__ = [
@@ -28,6 +27,5 @@ __all__ = [
     "TagTable",
     "Tags",
     "TimeFormat",
-    "is_outbox_from_log",
     "reference",
 ]

@@ -128,7 +128,7 @@ class TableRows:
         self._selection = selection
         self._includes_marked = includes_marked
         self._sends_unknown = sends_unknown
-        self._reads_log = context.journal.is_outbox_from_log
+        self._reads_log = context.journal.capabilities.reads_log
         self._substitute = -_SUBSTITUTES
         self._first_relayed = 0
         self._as_json = lru_cache(json.dumps)

@@ -44,9 +44,8 @@ _LOWEST_NUMBER = 10**9
 
 def can_be_cleaned(journal: Journal) -> bool:
     """Return whether a journal could have ``delete_after_ms``, now or later."""
-    has_numbers = journal.install == "outbox" or journal.is_outbox_from_log
     is_supported = journal.database in ("postgresql", "mysql")
-    return has_numbers and is_supported and not any(table_problems(journal))
+    return is_supported and not any(table_problems(journal))
 
 
 def held_entities(ledger: ParkedLedger) -> set[str]:
@@ -86,7 +85,7 @@ class FilterRecorder(ForwardingReader):
         is_first = self._shard == 0
         if is_new and is_first:  # the topics may be new, and `start: now` skips rows
             table.store(_VERIFIED_KEY, "{}")
-        if is_new and self._config.journals[self._name].is_outbox_from_log:
+        if is_new and self._config.journals[self._name].capabilities.reads_log:
             # The cursor's origin already excludes the skipped numbers. And this position may not
             # last: a new shard takes over that of a shard which has a cursor.
             highest = 0

@@ -170,10 +170,8 @@ class KafkaShardFactory:
         self._cursor_topic = cursor_topic_name(config.app, journal)
         self._parked_topic = parked_topic_name(config.app, journal)
         copies = config.journals[journal].is_outbox_from_log
-        self._risks = RiskLog(
-            brokers.topics.broker_count,
-            dead_letter_topic_name(config.app, journal) if copies else None,
-        )
+        self._copies_topic = dead_letter_topic_name(config.app, journal) if copies else None
+        self._risks = RiskLog(brokers.topics.broker_count, self._copies_topic)
         self._internal: tuple[TopicFacts, TopicFacts] | None = None
         self._heads: HeadRecords | None = None
         self._readers: dict[int, PrefetchingJournal] = {}
@@ -307,7 +305,7 @@ class KafkaShardFactory:
         config, journal = self._config, self._journal
         names = topic_names(config, journal)
         source = self._source
-        copies = config.journals[journal].is_outbox_from_log
+        copies = self._copies_topic is not None
         parking = ParkingRecords(source, *self._internal_topics(), shard, copies=copies)
         schema_ids = schema_ids_of(config, journal, self._may_park())
         encoder = RowEncoder(
@@ -363,9 +361,8 @@ class KafkaShardFactory:
 
     def _state_readers(self, shard: int) -> StateReaders:
         settings, copies = self._brokers.settings, None
-        if self._config.journals[self._journal].is_outbox_from_log:
-            name = dead_letter_topic_name(self._config.app, self._journal)
-            copies = KafkaEventCopies(settings, self._brokers.topics, name)
+        if self._copies_topic is not None:
+            copies = KafkaEventCopies(settings, self._brokers.topics, self._copies_topic)
         return StateReaders(
             KafkaSiblings(settings, self._cursor_topic, shard, self._shards),
             parked_store(self._config, self._journal, shard, settings),

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from bridge.errors import ConfigError
 from bridge.journals.shared.messages import require_default_name
 from bridge.journals.shared.rows.mapper import RowMaker, RowMapper
-from bridge.layouts import BRIDGE, LAYOUTS, Layout, TagColumn, is_outbox_from_log
+from bridge.layouts import BRIDGE, LAYOUTS, Layout, TagColumn
 
 __all__ = [
     "BEFORE_TABLE",
@@ -83,11 +83,6 @@ class MysqlTable:
     def is_unnumbered(self) -> bool:
         """Whether events get their sequence numbers as they are copied or read."""
         return self.layout.sequence_nr is None
-
-    @property
-    def is_outbox_from_log(self) -> bool:
-        """See `bridge.layouts.is_outbox_from_log`."""
-        return is_outbox_from_log(self.layout, reads_log=self.reader is not None)
 
     @property
     def has_keys(self) -> bool:

@@ -168,7 +168,7 @@ class Ddl:
         clean_up = [] if table.delete_after_ms is None else [(quoted(table.table), "DELETE")]
         if table.install is None:
             # For the clean-up, and for the list of a re-anchoring.
-            on_before = "SELECT, INSERT, DELETE" if table.is_outbox_from_log else "SELECT"
+            on_before = "SELECT, INSERT, DELETE" if table.is_unnumbered else "SELECT"
             own = [(quoted(BEFORE_TABLE), on_before)] if table.reader else []
             own += [(quoted(QUEUE_TABLE), on_before)] if table.cleans_up else []
             marking = [(quoted(table.table), "UPDATE")] if table.mark_sent else []

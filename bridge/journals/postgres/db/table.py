@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple
 from bridge.errors import ConfigError
 from bridge.journals.shared.messages import require_default_name
 from bridge.journals.shared.own_schema import MAX_NAME_BYTES, own_schema_name
-from bridge.layouts import LAYOUTS, Layout, is_outbox_from_log
+from bridge.layouts import LAYOUTS, Layout
 
 __all__ = [
     "BEFORE_TABLE",
@@ -149,14 +149,9 @@ class JournalTable:
         return not self.layout.is_own and self.reader is not None
 
     @property
-    def is_outbox_from_log(self) -> bool:
-        """See `bridge.layouts.is_outbox_from_log`."""
-        return is_outbox_from_log(self.layout, reads_log=self.reader is not None)
-
-    @property
     def is_pattern(self) -> bool:
         """Whether `schema` and `table` are patterns for many tables."""
-        return self.is_outbox_from_log and "*" in self.schema + self.table
+        return self.layout.has_many_tables
 
     @property
     def members(self) -> tuple[tuple[str, str], ...]:

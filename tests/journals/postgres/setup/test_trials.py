@@ -181,7 +181,7 @@ def test_hidden_standbys_are_reported(database) -> None:
 
 
 def test_a_publication_of_all_tables_is_tried(database) -> None:
-    pattern = replace(WAL, table="event*", columns=UNNUMBERED)
+    pattern = replace(WAL, table="event*", columns=replace(UNNUMBERED, has_many_tables=True))
     database.run(f"CREATE ROLE azure_pg_admin ROLE {database.owner}")  # a name proves nothing
     try:
         with pytest.raises(SetupError, match=r"FOR ALL TABLES.*must be superuser"):

@@ -141,7 +141,7 @@ class WalInstaller(PostgresInstaller):
         """List the table again if the slot has advanced, and keep the witnesses."""
         with self._with_slot() as database:
             slot, now = database.recorded_slot(), database.slot_status()
-            if slot and (now.confirmed or 0) > slot.began and not self._table.is_outbox_from_log:
+            if slot and (now.confirmed or 0) > slot.began and self._table.layout.sequence_nr:
                 create_slot(database, self._url, self._start)
 
     def deleted_from_backfill(self, after: int) -> int:
