@@ -233,4 +233,7 @@ class CleanUpReport:
     @property
     def text(self) -> str:
         """The form in `bridge_state`."""
-        return json.dumps(asdict(self))
+        fields = asdict(self)
+        if not self.marked:  # in a rolling upgrade, a relay of 1.1.0 may still read it
+            del fields["marked"]
+        return json.dumps(fields)

@@ -193,6 +193,11 @@ def test_a_parked_row_whose_key_is_invalid_stays_under_any_stand_in_id():
     assert _Stage(rows, replace(_PROOF, parked={stand_in_id(b"by the reader")})).rounds() == [1]
 
 
+def test_a_report_without_marks_keeps_the_form_of_earlier_releases():
+    text = '{"deleted": 1, "kept": {}, "succeeded_at_ms": null, "error": null, "hint": null}'
+    assert CleanUpReport(1).text == text
+
+
 def test_the_history_of_filters_keeps_its_stored_form():
     text = '{"current": [["*"], [], false], "unknown_until": 3, "earlier": [[[[], [], false], 7]]}'
     history = FilterHistory(_ALL, 3).with_earlier(NO_TAGS, 7).with_earlier(NO_TAGS, 5)
