@@ -127,8 +127,9 @@ class CleanUpSchedule:
                 return
             self._runtime.pause(_BACKLOG_POLL_MS)
             self._rested_ms += _BACKLOG_POLL_MS
-        if self._rested_ms:  # the last pages are read, but not yet published
-            self._runtime.pause(min(self._rested_ms, POLL_MS))
+            if not self._has_backlog():
+                # The last pages are read, but not yet published. Or one page was merely empty.
+                self._runtime.pause(min(self._rested_ms, POLL_MS))
         self._rested_ms = 0.0
 
     # --- occasional work ---------------------------------------------------------------------
