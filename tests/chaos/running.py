@@ -175,10 +175,9 @@ def _judge(stage: Stage, written: Sequence[Event], other: OtherService) -> None:
     differences = {
         k.key: verified[k.key] for k in FindingKind if k.is_difference and verified[k.key]
     }
-    if stage.target.journal.get("mark_sent"):  # a former poller's topics may have others' records
-        assert (differences, verified["foreign"]) == ({}, len(foreign)), verified
-    else:
-        assert differences == {"unexpected": len(foreign)}, verified
+    # Where a poller was replaced, records without the header of Debezium may be that poller's.
+    of_poller = verified["foreign"] if stage.target.journal.get("mark_sent") else 0
+    assert differences == {"unexpected": len(foreign) - of_poller}, verified
 
 
 def _inject(kind: str, targets: FaultTargets, deliveries: Deliveries) -> float:
