@@ -7,7 +7,6 @@ from typing import Any
 from unittest.mock import patch
 
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.sharding import Shard
 from bridge.core.relay import machine as relay_machine
 from bridge.core.relay.accumulator import Accumulator
 from bridge.core.relay.batching import Batcher, EncodedRow
@@ -15,6 +14,7 @@ from bridge.core.relay.dedupe import DedupeResult, DedupeWindow, _Run
 from bridge.core.relay.effects import Attached
 from bridge.core.relay.machine import RelayMachine, RelaySettings
 from bridge.records.dead_letters import ParkingRecords
+from bridge.relay.shard.reader import ShardReader
 from tests.simulation.mutation import Mutation
 
 __all__ = ["RELAY_MUTATIONS"]
@@ -90,7 +90,7 @@ def _forgets_what_came_late() -> AbstractContextManager[object]:
 
 
 def _shards_not_told_apart() -> AbstractContextManager[object]:
-    return patch.object(Shard, "owns", lambda shard, persistence_id: True)  # noqa: ARG005
+    return patch.object(ShardReader, "_own", lambda reader, rows: rows)  # noqa: ARG005
 
 
 def _begins_where_others_stand() -> AbstractContextManager[object]:
