@@ -11,8 +11,8 @@ from benchmarks.harness.trial import Trial
 __all__ = ["KeptRows", "measure_kept_rows"]
 
 _EVENTS, _EVENTS_PER_S = 500, 50
-_QUIET_S, _QUIET_BYTES = 6.0, 100_000
-"""A round of the clean-up starts within that time, and writes more if it has work."""
+_QUIET_S, _QUIET_BYTES = 11.0, 100_000
+"""The relay writes its queue within that time, and a round starts, which may write more."""
 
 
 class _Queries(NamedTuple):
@@ -28,7 +28,7 @@ _POSTGRES = _Queries(
     "WHERE relkind = 'r' AND starts_with(relname, 'bridge_')",
 )
 _MARIADB = _Queries(
-    ("ANALYZE TABLE bridge_before",),
+    ("ANALYZE TABLE bridge_before, bridge_queue",),
     "SELECT SUM(variable_value) FROM information_schema.global_status "
     "WHERE variable_name IN ('Innodb_lsn_current', 'Binlog_bytes_written')",
     "SELECT SUM(data_length + index_length) FROM information_schema.tables "

@@ -8,8 +8,9 @@ harm if it is written twice, or for an event that was parked or filtered out.
 import json
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from hashlib import sha256
 from itertools import chain, repeat
 from operator import sub
@@ -51,6 +52,10 @@ class Entry(NamedTuple):
     time_ms: int
 
 
+_new_entry: Callable[[tuple[object, ...]], Entry] = partial(tuple.__new__, Entry)
+"""Twice as fast as a named tuple's own constructor."""
+
+
 class Bundle(NamedTuple):
     """One row of `bridge_queue`. The keys of its JSON are a stored format.
 
@@ -67,8 +72,10 @@ class Bundle(NamedTuple):
         """Return the entries, and whether an earlier round has put them back."""
         found = json.loads(self.text)
         numbers = map(found["first"].__add__, found["offsets"])
-        columns = numbers, found["ids"], found["keys"], map(tuple, found["tags"])
-        entries = map(Entry._make, zip(*columns, repeat(self.time_ms), strict=False))
+        shared: dict[tuple[str, ...], tuple[str, ...]] = {}  # a bundle has few distinct ones
+        tags = [shared.setdefault(own, own) for own in map(tuple, found["tags"])]
+        columns = numbers, found["ids"], found["keys"], tags
+        entries = map(_new_entry, zip(*columns, repeat(self.time_ms), strict=False))
         return list(entries), found["retry"]
 
 

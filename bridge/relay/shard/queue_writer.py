@@ -30,7 +30,7 @@ _log = get_logger("bridge.relay")
 PERIOD_MS = 10_000.0
 """How long entries wait at most. A write costs the database about the same for 1 or 200."""
 
-FLUSH_EVENTS = 10_000
+FLUSH_EVENTS = 20_000
 """So many committed events are written at once, which keeps a backlog out of memory."""
 
 MAX_EVENTS = 200_000

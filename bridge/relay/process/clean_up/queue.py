@@ -11,8 +11,8 @@ from bridge.journals.ports.outbox_table import OutboxTable
 
 __all__ = ["DueEntries", "put_back", "search", "take_due"]
 
-DUE_ENTRIES = 50_000
-"""Bounds the memory of a round."""
+DUE_ENTRIES = 20_000
+"""Bounds the memory of a round, at some 25 MB: about what publishing a backlog has just freed."""
 
 _PAGE_BUNDLES = 25
 
