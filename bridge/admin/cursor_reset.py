@@ -16,7 +16,7 @@ from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import routing_of
 from bridge.logs import get_logger
-from bridge.records.encoder import SEND_TIME, OutboundRecord
+from bridge.records.outbound import SEND_TIME, OutboundRecord
 from bridge.records.parked_codec import note_key
 from bridge.records.routing import require_same_routing
 from bridge.relay.factory import process_name

@@ -13,7 +13,7 @@ from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.kafka.state.cursors import latest_cursors
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.relay.factory import process_name
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard.transactions.recovery import TransactionRecovery

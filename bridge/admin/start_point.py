@@ -15,7 +15,7 @@ from bridge.core.relay.reanchoring import begin_reanchoring, reanchor_origin, sk
 from bridge.core.relay.resharding import unfinished
 from bridge.errors import OperatorError, SetupError
 from bridge.kafka.admin.topic_identity import require_same_topic
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = ["StartPoint", "find_start_point", "last_rejected_number"]
 

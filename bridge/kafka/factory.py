@@ -23,8 +23,8 @@ from bridge.kafka.state.parked import KafkaParkedStore
 from bridge.kafka.state.pauses import KafkaPauses
 from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
 from bridge.records.cut_over import CutOver
-from bridge.records.encoder import TopicFacts
 from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 
 __all__ = [

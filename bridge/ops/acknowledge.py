@@ -9,8 +9,8 @@ from bridge.core.model.losses import Losses
 from bridge.core.relay.resharding import unfinished
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import parked_topic_name
-from bridge.records.encoder import SEND_TIME, OutboundRecord
 from bridge.records.lost_events import acknowledgement_notes
+from bridge.records.outbound import SEND_TIME, OutboundRecord
 from bridge.records.parked_codec import note_key
 from bridge.relay.factory import process_name
 

@@ -15,9 +15,9 @@ from bridge.core.model.rows import JournalRow
 from bridge.kafka.canonical_content import CanonicalContent, is_trace_header
 from bridge.kafka.consume.ranges import headers_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
-from bridge.records.encoder import TopicFacts
 from bridge.records.formats.transforms import TRACE_HEADERS
 from bridge.records.headers import Header
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = [
     "MOVES",

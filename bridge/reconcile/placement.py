@@ -9,9 +9,9 @@ from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.partition_history import PartitionHistory
 from bridge.core.model.partitioners import KEY_HASHES, partition_by
 from bridge.kafka.record_formats import debezium_format, schema_ids_of
-from bridge.records.encoder import TopicFacts
 from bridge.records.formats.base import UnencodableError
 from bridge.records.formats.debezium import DebeziumFormat
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = ["Placement", "grown_topics"]
 

@@ -11,7 +11,7 @@ from bridge.core.model.rows import JournalRow, UnreadableRow, persistence_id_byt
 from bridge.core.relay.batching import Encoded, EncodedRow, single_rows
 from bridge.reconcile.index import IS_PRESENT, NO_TOPIC, Index, Origin, RowEntry
 from bridge.reconcile.matchers.number import match_by_number
-from bridge.records.encoder import OutboundRecord, mark_late
+from bridge.records.outbound import OutboundRecord, mark_late
 from bridge.records.parked_codec import ParkedLedger
 from bridge.records.topic_names import TopicNames
 

@@ -18,8 +18,8 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import OffsetRanges, RangeReader, SilenceLimit, headers_of
 from bridge.records.cut_over import ID_HEADER, event_id_digest, is_connector_record
-from bridge.records.encoder import TopicFacts
 from bridge.records.headers import FORMAT_HEADER
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.user_headers import own_headers
 
 __all__ = [

@@ -9,16 +9,9 @@ from bridge.core.model.parking import ParkingChange
 from bridge.core.model.rows import JournalRow, UnreadableRow, original_of, persistence_id_bytes
 from bridge.core.relay.batching import EncodedRow
 from bridge.errors import shortened
-from bridge.records.encoder import (
-    SEND_TIME,
-    OutboundRecord,
-    TopicFacts,
-    exact_size,
-    mark_late,
-    with_records,
-)
 from bridge.records.event_copies import copy_records
 from bridge.records.headers import APPENDED_HEADER_BYTES, HeaderFactory
+from bridge.records.outbound import SEND_TIME, OutboundRecord, exact_size, mark_late, with_records
 from bridge.records.parked_codec import (
     discarded_key,
     encode_request,
@@ -26,6 +19,7 @@ from bridge.records.parked_codec import (
     request_key,
     truncate_text,
 )
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.user_headers import with_user_headers
 
 __all__ = ["PAYLOAD_HEADER", "REASON_HEADER", "SIZE_HEADER", "ParkingRecords"]

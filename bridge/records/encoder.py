@@ -20,32 +20,19 @@ from bridge.records.digest import digest_header
 from bridge.records.formats.formatter import Formatter
 from bridge.records.headers import (
     APPENDED_HEADER_BYTES,
-    LATE_HEADER,
     HeaderFactory,
     HeaderNameError,
     LastHeaders,
 )
 from bridge.records.json_null import is_json_null
-from bridge.records.outbound import OutboundRecord
+from bridge.records.outbound import SEND_TIME, OutboundRecord, exact_size
 from bridge.records.partitioning import partitions_of
 from bridge.records.record_block import RecordBlock, RecordsByRow
-from bridge.records.record_bytes import batch_size, record_fields
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 from bridge.records.user_headers import all_with_user_headers
 
-__all__ = [
-    "SEND_TIME",
-    "OutboundRecord",
-    "RowEncoder",
-    "TopicFacts",
-    "exact_size",
-    "mark_late",
-    "unlimited_topic",
-    "with_records",
-]
-
-SEND_TIME = 0
-"""The timestamp that the producer replaces with the current time."""
+__all__ = ["RowEncoder"]
 
 _INT64_MAX = 2**63 - 1
 _LIMITS = EventLimits()
@@ -56,64 +43,6 @@ _NO_TOPIC = (
     "gives such rows a topic, to which `bridge cursors reanchor` then adds all older rows; "
     '`topics.exclude: [""]` drops them'
 )
-
-
-@dataclass(frozen=True, slots=True)
-class TopicFacts:
-    """The metadata and settings of a topic that the relay needs before it sends to it.
-
-    Attributes:
-        topic_id: Kafka's topic id, which changes if the topic is recreated.
-        max_message_bytes: the broker's limit for a record batch.
-        retention_ms, retention_bytes: -1 means forever.
-        timestamp_before_max_ms, timestamp_after_max_ms: how far a record's timestamp may be from
-            the broker's clock.
-        append_time: the topic uses LogAppendTime, so no limit on timestamps applies.
-        cleanup_policy: ``delete``, ``compact`` or both.
-        replicas: of the partition with the fewest; 0 if unknown.
-        min_in_sync: ``min.insync.replicas``; None if the cluster hides it.
-        unclean_elections: a replica that is not in sync may become the leader.
-    """
-
-    name: str
-    topic_id: str
-    partitions: int
-    max_message_bytes: int
-    retention_ms: int
-    timestamp_before_max_ms: int
-    timestamp_after_max_ms: int
-    append_time: bool
-    cleanup_policy: str = "delete"
-    retention_bytes: int = -1
-    replicas: int = 0
-    min_in_sync: int | None = None
-    unclean_elections: bool = False
-
-    @property
-    def limits_time(self) -> bool:
-        """Whether the topic rejects or deletes records because of their timestamp."""
-        unlimited = min(self.timestamp_before_max_ms, self.timestamp_after_max_ms) >= _INT64_MAX
-        return not self.append_time and (self.retention_ms >= 0 or not unlimited)
-
-    def refusal(self, timestamp_ms: int, now_ms: int) -> str | None:
-        """Return why the topic would reject or delete a record with this timestamp, or None."""
-        if self.append_time:
-            return None
-        age_ms = now_ms - timestamp_ms
-        if 0 <= self.retention_ms < age_ms:
-            return f"its time is older than retention.ms={self.retention_ms}: it would be deleted"
-        if age_ms > self.timestamp_before_max_ms:
-            limit = self.timestamp_before_max_ms
-            return f"its time is older than message.timestamp.before.max.ms={limit} allows"
-        if -age_ms > self.timestamp_after_max_ms:
-            limit = self.timestamp_after_max_ms
-            return f"its time is further ahead than message.timestamp.after.max.ms={limit} allows"
-        return None
-
-
-def unlimited_topic(name: str, partitions: int = 1) -> TopicFacts:
-    """Return the facts of a topic that accepts any record, to encode rows for a comparison."""
-    return TopicFacts(name, "", partitions, 2**31 - 1, -1, _INT64_MAX, _INT64_MAX, append_time=True)
 
 
 _Tags = tuple[str, ...]
@@ -494,34 +423,6 @@ def _header_problem(error: UnicodeEncodeError | HeaderNameError) -> str:
     if isinstance(error, UnicodeEncodeError):
         return f"it holds text that is not Unicode ({error})"
     return f"its metadata has the name {shortened(str(error))}, which holds U+0000"
-
-
-def mark_late(row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord]:
-    """Return the row with its records marked as out of order."""
-    records = (
-        record
-        if LATE_HEADER in record.headers
-        else record._replace(headers=[*record.headers, LATE_HEADER])
-        for record in row.records
-    )
-    return row._replace(records=tuple(records))
-
-
-def with_records(
-    row: EncodedRow[OutboundRecord], records: tuple[OutboundRecord, ...]
-) -> EncodedRow[OutboundRecord]:
-    """Return a row that is sent as these records."""
-    return row._replace(
-        records=records,
-        size=sum(exact_size(record) for record in records),
-        partitions=tuple((record.topic, record.partition) for record in records),
-        problem=None,
-    )
-
-
-def exact_size(record: OutboundRecord) -> int:
-    """Return the size of an uncompressed batch of just this record, in message format 2."""
-    return batch_size(record_fields(record.key, record.value, record.headers))
 
 
 def _unrouted(row: JournalRow) -> EncodedRow[OutboundRecord]:

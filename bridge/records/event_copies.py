@@ -17,8 +17,9 @@ from bridge.core.model.rows import (
     persistence_id_bytes,
     with_original,
 )
-from bridge.records.encoder import SEND_TIME, OutboundRecord, TopicFacts
 from bridge.records.headers import APPENDED_HEADER_BYTES
+from bridge.records.outbound import SEND_TIME, OutboundRecord
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = ["copied_number", "copied_rows", "copy_records"]
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from bridge.core.model.sharding import Shard
-from bridge.records.encoder import SEND_TIME, OutboundRecord
+from bridge.records.outbound import SEND_TIME, OutboundRecord
 from bridge.records.parked_codec import (
     ParkedLedger,
     discarded_key,

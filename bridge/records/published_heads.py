@@ -10,7 +10,8 @@ from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import persistence_id_bytes
 from bridge.core.relay.batching import BatchStep, EncodedBlock
 from bridge.records.avro_object import AvroObject, Record
-from bridge.records.encoder import SEND_TIME, OutboundRecord, TopicFacts
+from bridge.records.outbound import SEND_TIME, OutboundRecord
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = ["HeadRecords", "decode_head", "encode_head"]
 

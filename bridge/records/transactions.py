@@ -7,8 +7,8 @@ from zlib import crc32
 
 from bridge.core.relay.batching import Encoded, EncodedBlock
 from bridge.core.relay.missing_markers import TransactionId
-from bridge.records.encoder import OutboundRecord
 from bridge.records.headers import TRANSACTION_HEADER, Header
+from bridge.records.outbound import OutboundRecord
 from bridge.records.record_block import RecordsByRow
 
 __all__ = [

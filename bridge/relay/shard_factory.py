@@ -39,8 +39,10 @@ from bridge.kafka.state.cursors import KafkaSiblings
 from bridge.kafka.state.event_copies import KafkaEventCopies
 from bridge.kafka.state.heads import KafkaHeads
 from bridge.records.dead_letters import ParkingRecords
-from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.encoder import RowEncoder
+from bridge.records.outbound import OutboundRecord
 from bridge.records.published_heads import HeadRecords
+from bridge.records.topic_facts import TopicFacts
 from bridge.relay.clean_up_proof import FilterRecorder, can_be_cleaned, held_entities
 from bridge.relay.outages import OutageClassifier
 from bridge.relay.position_text import backfills_by_id

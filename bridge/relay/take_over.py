@@ -20,7 +20,7 @@ from bridge.kafka.consume.tail import last_records
 from bridge.kafka.factory import literal_tags, topic_names
 from bridge.layouts import SentMark
 from bridge.logs import get_logger
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 from bridge.relay.former_app import OtherRelays
 from bridge.relay.unmarked_poller import UnmarkedPoller, first_events
 

@@ -20,7 +20,8 @@ from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import formatter_of
 from bridge.logs import get_logger
-from bridge.records.encoder import RowEncoder, unlimited_topic
+from bridge.records.encoder import RowEncoder
+from bridge.records.topic_facts import unlimited_topic
 
 __all__ = ["UnmarkedPoller", "first_events"]
 

@@ -14,8 +14,8 @@ from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import Encoded, EncodedBlock
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.errors import BridgeError
-from bridge.records.encoder import OutboundRecord
 from bridge.records.headers import LATE_HEADER
+from bridge.records.outbound import OutboundRecord
 from bridge.relay.shard.observer import CommitReport, ShardObserver
 from bridge.service.metrics import LATENCY_BUCKETS, TRANSACTION_BUCKETS
 

@@ -8,7 +8,7 @@ from bridge.config import load_config
 from bridge.core.model.rows import JournalRow
 from bridge.ops.cut_over.connector.report import RecordDifference
 from bridge.reconcile.content import ComparedRecord, ContentRules, Part, RelayRecords
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 from tests.hostile.relays import write_config
 
 _TOPIC = "shop.order"

@@ -5,9 +5,10 @@ from sqlalchemy import create_engine
 
 from bridge.core.relay.batching import single_rows
 from bridge.records.digest import row_digests, stored_digests
-from bridge.records.encoder import RowEncoder, exact_size
+from bridge.records.encoder import RowEncoder
 from bridge.records.formats.cloudevents import CloudEventsFormat
 from bridge.records.formats.formatter import Formatter
+from bridge.records.outbound import exact_size
 from bridge.records.topic_names import TopicNames
 from bridge.testing import create_journal, make_events
 from bridge.writer import Event, InvalidEventError, append, read_events

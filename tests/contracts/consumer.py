@@ -10,8 +10,8 @@ import pytest
 
 from bridge.projections.worker.ports import Consumer, PartitionId
 from bridge.records.cursor_codec import encode_cursor
-from bridge.records.encoder import OutboundRecord
 from bridge.records.inbound import InboundRecord
+from bridge.records.outbound import OutboundRecord
 from tests.contracts.publisher import BATCH_BYTES, KafkaSubject, a_cursor
 
 __all__ = ["ConsumerContract", "ConsumerSubject"]

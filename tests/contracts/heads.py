@@ -12,7 +12,7 @@ from bridge.core.model.published_head import PublishedHead
 from bridge.core.relay.batching import BatchStep, EncodedRow
 from bridge.errors import UnavailableError
 from bridge.journals.ports.heads import HeadsView
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.published_heads import HeadRecords
 from bridge.relay.shard.ports import Publisher
 from tests.waiting import wait_until

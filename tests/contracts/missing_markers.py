@@ -11,8 +11,9 @@ from bridge.core.relay.batching import BatchLimits
 from bridge.core.relay.effects import Verdict
 from bridge.errors import UnavailableError
 from bridge.records.cursor_codec import encode_cursor
-from bridge.records.encoder import OutboundRecord, TopicFacts
 from bridge.records.headers import Header
+from bridge.records.outbound import OutboundRecord
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.transactions import transaction_header
 from bridge.relay.shard.ports import CursorStore, PartitionTails, Publisher
 from bridge.relay.shard.runtime import ThreadRuntime

@@ -4,7 +4,7 @@ import pytest
 
 from bridge.core.model.parking import ParkedEntity, ReleaseRequest
 from bridge.errors import OperatorError, UnavailableError
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import encode_entity, encode_request, entity_key, request_key
 from bridge.relay.shard.ports import ParkedStore
 from tests.contracts.publisher import BATCH_BYTES, KafkaSubject

@@ -12,7 +12,7 @@ from bridge.core.model.positions import SequencePosition
 from bridge.core.relay.effects import Verdict
 from bridge.errors import OperatorError, UnavailableError
 from bridge.records.cursor_codec import encode_cursor
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.relay.shard.ports import CursorStore, ParkedStore, Publisher
 
 __all__ = ["CursorStoreContract", "KafkaSubject", "PublisherContract", "Seen", "a_cursor"]

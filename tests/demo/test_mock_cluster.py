@@ -12,7 +12,7 @@ from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.client.lifecycle import create_client, in_background
 from bridge.kafka.client.stale_metadata import existing_on_controller
 from bridge.reconcile.topics import read_records
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 
 CONFIG = Config.model_validate(
     {

@@ -14,7 +14,7 @@ from bridge.kafka.produce.choice import chosen_publisher
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.kafka.produce.transactional import TransactionalPublisher
 from bridge.kafka.state.cursors import KafkaCursorStore
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from tests.contracts.missing_markers import (
     CURSORS,
     HELD,

@@ -16,7 +16,7 @@ from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import cursor_store
 from bridge.ops.cursors.accept_partitions import PartitionUpdater
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.relay.shard_factory import BATCH_BYTES, publisher_of
 from tests.hostile.relays import Relay
 from tests.integration.administration import Acl, Administrator

@@ -9,7 +9,7 @@ import pytest
 from bridge.config import load_config
 from bridge.core.model.cursor import Cursor
 from bridge.ops.cursors.reshard import Resharder
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from tests.integration.administration import Administrator
 from tests.integration.conftest import StageFactory
 from tests.integration.stage import Stage, rows

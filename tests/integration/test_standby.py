@@ -13,7 +13,7 @@ from ruamel.yaml import YAML
 from bridge.admin.fenced_commit import CursorUpdate
 from bridge.config import load_config
 from bridge.ops.reanchor.reanchorer import Reanchorer
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from tests.hostile.relays import Bridge, Relay
 from tests.hostile.targets import BRIDGE
 from tests.integration.stage import Stage, event_ids, rows

@@ -18,7 +18,8 @@ from bridge.core.model.rows import JournalRow
 from bridge.kafka.factory import kafka_topics, topic_names
 from bridge.projections import Event, Projection, SqlStore
 from bridge.projections.stores.base import OffsetStore
-from bridge.records.encoder import RowEncoder, mark_late
+from bridge.records.encoder import RowEncoder
+from bridge.records.outbound import mark_late
 from bridge.records.topic_names import TopicNames
 from tests.waiting import wait_until
 

@@ -1,8 +1,10 @@
 """Journal rows and topic facts for tests of records."""
 
 from bridge.core.model.rows import JournalRow
-from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.encoder import RowEncoder
 from bridge.records.formats.formatter import Formatter
+from bridge.records.outbound import OutboundRecord
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 
 __all__ = ["facts", "formatted", "row"]

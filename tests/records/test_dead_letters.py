@@ -15,7 +15,8 @@ from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import EncodedRow
 from bridge.errors import OperatorError
 from bridge.records.dead_letters import ParkingRecords
-from bridge.records.encoder import OutboundRecord, RowEncoder, exact_size
+from bridge.records.encoder import RowEncoder
+from bridge.records.outbound import OutboundRecord, exact_size
 from bridge.records.parked_codec import (
     ParkedLedger,
     discarded_key,

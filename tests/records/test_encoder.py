@@ -12,17 +12,12 @@ from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.partitioners import KEY_HASHES, partition_by
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedBlock, EncodedRow, single_rows
-from bridge.records.encoder import (
-    SEND_TIME,
-    OutboundRecord,
-    RowEncoder,
-    TopicFacts,
-    exact_size,
-    mark_late,
-)
+from bridge.records.encoder import RowEncoder
 from bridge.records.headers import APPENDED_HEADER_BYTES
+from bridge.records.outbound import SEND_TIME, OutboundRecord, exact_size, mark_late
 from bridge.records.partitioning import partitions_of
 from bridge.records.record_bytes import record_fields
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 from tests.records.rows import FOREVER, facts, row
 

@@ -10,8 +10,9 @@ from bridge.core.model.parking import ParkedEntity, ParkingChange
 from bridge.core.model.rows import JournalRow, UnreadableRow, original_of, with_original
 from bridge.core.relay.batching import EncodedRow
 from bridge.records.dead_letters import ParkingRecords
-from bridge.records.encoder import TopicFacts, exact_size
 from bridge.records.event_copies import copied_number, copied_rows, copy_records
+from bridge.records.outbound import exact_size
+from bridge.records.topic_facts import TopicFacts
 
 _TOPIC = TopicFacts("dlq", "id", 3, 600, -1, 2**63 - 1, 2**63 - 1, append_time=False)
 _TEXT = st.text(st.characters(exclude_categories=["Cs"]), max_size=20) | st.just("\udcff\n")

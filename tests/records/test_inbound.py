@@ -7,9 +7,11 @@ from typing import Any
 import pytest
 
 from bridge.core.model.rows import JournalRow
-from bridge.records.encoder import RowEncoder, TopicFacts, mark_late
+from bridge.records.encoder import RowEncoder
 from bridge.records.inbound import Event, InboundRecord, MalformedRecordError, decode
+from bridge.records.outbound import mark_late
 from bridge.records.subscription import Subscription
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 
 NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}", mapping={"b2": "shop.b"})

@@ -4,9 +4,10 @@ import pytest
 
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedBlock, single_rows
-from bridge.records.encoder import RowEncoder, TopicFacts
+from bridge.records.encoder import RowEncoder
 from bridge.records.formats.cloudevents import CloudEventsFormat
 from bridge.records.formats.formatter import Formatter
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 from bridge.records.user_headers import with_user_headers
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 from random import Random
 
 from bridge.records.cursor_codec import decode_cursor
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from tests.doubles.journals.database import MemoryDatabase, State, StoredRow
 from tests.doubles.kafka.broker import MemoryBroker, ProducerSession
 from tests.doubles.kafka.broker import _Outcome as Outcome

@@ -21,7 +21,7 @@ from bridge.core.watermark.requests import (
 )
 from bridge.errors import UnavailableError
 from bridge.journals.ports.journal import JournalReader
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from tests.doubles.journals.database import MemoryDatabase
 from tests.doubles.journals.gaps import MemoryFence, MemoryGaps
 from tests.doubles.journals.store import MemoryDeletions, MemoryFeed, MemoryUnorderedStore

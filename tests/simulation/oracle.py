@@ -17,8 +17,8 @@ from bridge.core.model.published_head import NOTHING_PUBLISHED, PublishedHead
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
 from bridge.records.cursor_codec import decode_cursor
-from bridge.records.encoder import OutboundRecord
 from bridge.records.headers import LATE_HEADER
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import ParkedLedger
 from bridge.records.published_heads import decode_head
 from tests.doubles.journals.database import StoredRow

@@ -5,7 +5,7 @@ from contextlib import suppress
 from random import Random
 
 from bridge.core.relay.missing_markers import TransactionId
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.transactions import transaction_header, transaction_of
 from tests.doubles.kafka.broker import BrokerError, MemoryBroker, ProducerSession
 from tests.simulation.cluster import CURSORS, SimBroker

@@ -12,8 +12,10 @@ from bridge.journals.gaps.journal import GapsJournal
 from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.watermark.journal import WatermarkJournal
 from bridge.records.dead_letters import ParkingRecords
-from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.encoder import RowEncoder
+from bridge.records.outbound import OutboundRecord
 from bridge.records.published_heads import HeadRecords
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 from bridge.relay.shard.driver import RelayDriver
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector

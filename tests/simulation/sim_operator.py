@@ -6,7 +6,7 @@ from itertools import count
 from bridge.core.model.parking import ReleaseRequest
 from bridge.core.model.sharding import Shard
 from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import encode_request, request_key
 from tests.simulation.cluster import PARKED, SimBroker
 from tests.simulation.oracle import POISONED, Oracle, topic_of

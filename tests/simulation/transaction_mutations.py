@@ -15,7 +15,7 @@ from bridge.core.relay.manifest import ManifestEntry
 from bridge.core.relay.missing_markers import TransactionId
 from bridge.errors import UnavailableError
 from bridge.records.cursor_codec import decode_cursor, encode_cursor
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.transactions import transaction_of
 from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.transactions import lost_records

@@ -4,8 +4,8 @@ import pytest
 
 from bridge.admin.context import JournalContext
 from bridge.core.model.rows import JournalRow
-from bridge.records.encoder import TopicFacts
 from bridge.records.formats.transforms import with_trace_headers
+from bridge.records.topic_facts import TopicFacts
 from tests.debezium.test_import import Importer
 from tests.ops.cut_over.outbox import Outbox
 from tests.services.mysql import READABLE_LOG

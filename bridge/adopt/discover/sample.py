@@ -17,7 +17,9 @@ from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import formatter_of
 from bridge.layouts import FixedTags, Layout, TagColumn, reference
 from bridge.layouts.references import SCHEMA, TABLE
-from bridge.records.encoder import OutboundRecord, RowEncoder, unlimited_topic
+from bridge.records.encoder import RowEncoder
+from bridge.records.outbound import OutboundRecord
+from bridge.records.topic_facts import unlimited_topic
 from bridge.redact import redact
 
 __all__ = ["encoded_rows", "sample_record"]

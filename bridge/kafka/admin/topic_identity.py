@@ -7,7 +7,7 @@ from typing import Protocol
 from bridge.core.model.cursor import TopicIdentity
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import heads_topic_name
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 
 __all__ = [

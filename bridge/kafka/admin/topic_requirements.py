@@ -12,7 +12,7 @@ from typing import NamedTuple
 from bridge.errors import BridgeError, SetupError
 from bridge.kafka.admin.topic_settings import IN_SYNC, UNCLEAN_ELECTIONS, in_sync_settings
 from bridge.logs import get_logger
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = [
     "RiskLog",

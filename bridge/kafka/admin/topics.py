@@ -43,7 +43,7 @@ from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.stale_metadata import existing_on_controller, retry_on_stale_metadata
 from bridge.logs import get_logger
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import collision_key
 from bridge.retry import attempts
 

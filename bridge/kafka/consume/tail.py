@@ -11,7 +11,7 @@ from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import NO_END, LogRecord, RangeReader, SilenceLimit
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = ["last_records", "read_partition", "tail"]
 

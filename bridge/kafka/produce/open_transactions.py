@@ -11,7 +11,7 @@ from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import OffsetRanges, RangeReader, SilenceLimit, headers_of
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 
 __all__ = ["KafkaTails", "LogEnd", "RecordFilter", "WrittenRecord"]
 

@@ -18,7 +18,7 @@ from bridge.kafka.client.oauth_tokens import prefetch_token
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.diagnostics import delivery_timeout_error
 from bridge.kafka.produce.transactional import OffsetCheck, TransactionalPublisher
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 
 __all__ = ["KafkaPublisher"]
 

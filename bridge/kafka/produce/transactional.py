@@ -12,8 +12,8 @@ from bridge.kafka.client.errors import to_failure
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.throttling import Throttling
-from bridge.records.encoder import SEND_TIME, OutboundRecord
 from bridge.records.headers import Header
+from bridge.records.outbound import SEND_TIME, OutboundRecord
 
 __all__ = ["OffsetCheck", "TransactionalPublisher"]
 

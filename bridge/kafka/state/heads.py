@@ -18,8 +18,8 @@ from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.state.state_partition import StatePartition
 from bridge.logs import get_logger
-from bridge.records.encoder import TopicFacts
 from bridge.records.published_heads import decode_head
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = ["CachedOffset", "HeadsCache", "KafkaHeads"]
 

@@ -44,8 +44,8 @@ from bridge.ops.check.topics import (
     check_known_topics,
     check_tag_topic,
 )
-from bridge.records.encoder import TopicFacts
 from bridge.records.routing import require_same_routing
+from bridge.records.topic_facts import TopicFacts
 from bridge.relay.hints import complete_hint
 from bridge.relay.risks import hint_of, risk_refusal, risks_at_init, set_up_risks
 from bridge.relay.start_check import ignored_start, require_first_cursor

@@ -9,7 +9,7 @@ from bridge.journals.ports.health import Lag
 from bridge.kafka.admin.topic_identity import require_same_topic
 from bridge.kafka.admin.topic_requirements import require_not_compacted
 from bridge.kafka.admin.topic_settings import COMPACTED_TAG_TOPIC_CONFIG
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = [
     "check_compacted_topic",

@@ -18,7 +18,7 @@ from bridge.kafka.admin.topic_identity import require_acceptable_topic
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.produce.open_transactions import KafkaTails
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 from bridge.relay.factory import process_name
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 

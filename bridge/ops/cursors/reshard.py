@@ -22,7 +22,7 @@ from bridge.kafka.admin.topics import cursor_topic_name, parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import parked_store, routing_of
 from bridge.logs import get_logger
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import ParkedLedger
 from bridge.records.parked_resharding import copies_for_shard, tombstones_for_moved
 from bridge.records.routing import require_same_routing

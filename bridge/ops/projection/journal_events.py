@@ -17,9 +17,10 @@ from bridge.reconcile.history import HistoryCounts
 from bridge.reconcile.index import Index, Origin, RecordEntry
 from bridge.reconcile.journal_rows import event_id_of, id_column
 from bridge.reconcile.resend import RowSpool, key_of
-from bridge.records.encoder import RowEncoder, TopicFacts
+from bridge.records.encoder import RowEncoder
 from bridge.records.inbound import InboundRecord
 from bridge.records.outbound import OutboundRecord
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 from bridge.records.user_headers import with_user_headers
 

@@ -52,7 +52,7 @@ from bridge.reconcile.row_order import RowOrder
 from bridge.reconcile.sources import open_source
 from bridge.reconcile.verdict import EventVerdict, IfUnknown, TopicEvidence, verdict_of
 from bridge.records.cut_over import CutOver
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = ["TopicDiff", "lost_records"]
 

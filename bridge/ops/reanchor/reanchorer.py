@@ -26,8 +26,8 @@ from bridge.ops.reanchor.report import Difference, DiffReport
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.verification.run import verify
 from bridge.records.cut_over import POLLER_NOTE
-from bridge.records.encoder import OutboundRecord
 from bridge.records.lost_events import LostEvent, given_up_note
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import encode_lost, lost_key
 from bridge.relay.clean_up_proof import revoke_proofs
 from bridge.relay.take_over import TakeOver

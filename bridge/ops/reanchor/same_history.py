@@ -31,7 +31,7 @@ from bridge.ops.reanchor.seal import seal_of
 from bridge.reconcile.event_facts import numbered_facts, record_facts, with_content
 from bridge.reconcile.sources import open_source
 from bridge.reconcile.topics import TopicRecord, journal_topics, read_records
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import ParkedLedger
 from bridge.relay.factory import process_name
 from bridge.relay.shard.loss_notes import LossNotes

@@ -13,8 +13,8 @@ from bridge.reconcile.placement import Placement, grown_topics
 from bridge.reconcile.retention import Retention
 from bridge.reconcile.topics import are_topics_known, tag_topics
 from bridge.records.cut_over import CutOver
-from bridge.records.encoder import TopicFacts
 from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = ["TopicState", "needs_cut_over", "read_topic_state"]
 

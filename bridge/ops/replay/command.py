@@ -28,8 +28,10 @@ from bridge.reconcile.resend import RowSpool
 from bridge.reconcile.selection import EventFilter
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.whole_journal import shown_key
-from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.encoder import RowEncoder
+from bridge.records.outbound import OutboundRecord
 from bridge.records.record_block import RecordBlock, RecordsByRow
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.transactions import TransactionRecords
 from bridge.relay.shard_factory import BATCH_BYTES
 

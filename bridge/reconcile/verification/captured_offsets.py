@@ -16,8 +16,8 @@ from bridge.reconcile.placement import grown_topics
 from bridge.reconcile.sources import open_current_source, open_source
 from bridge.reconcile.verification.report import FindingKind
 from bridge.records.cut_over import CutOver
-from bridge.records.encoder import TopicFacts
 from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_facts import TopicFacts
 from bridge.retry import attempts
 
 __all__ = ["CapturedOffsets", "capture_offsets", "open_at_capture"]

@@ -36,7 +36,7 @@ from bridge.journals.shared.restores.witness import NO_TIMELINE
 from bridge.kafka.acl.errors import is_acl_missing_at_start
 from bridge.logs import get_logger
 from bridge.logs.losses import recording_losses, report_loss
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.relay.outages import OutageClassifier
 from bridge.relay.position_text import position_text
 from bridge.relay.shard.observer import CommitReport, ShardObserver, ShardReport

@@ -9,7 +9,7 @@ from bridge.kafka.admin.topics import (
     heads_topic_name,
     parked_topic_name,
 )
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = ["ensure_heads_topic", "ensure_internal_topics"]
 

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 
 from bridge.core.model.losses import LossCause
 from bridge.kafka.client.offsets import PartitionId
-from bridge.records.encoder import SEND_TIME, OutboundRecord
 from bridge.records.lost_events import given_up_note
+from bridge.records.outbound import SEND_TIME, OutboundRecord
 from bridge.records.parked_codec import note_key
 
 __all__ = ["LossNotes"]

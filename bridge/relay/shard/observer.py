@@ -9,7 +9,7 @@ from bridge.core.model.parking import ParkedEntity, ParkingKey
 from bridge.core.relay.batching import BatchStep
 from bridge.core.relay.effects import Failed
 from bridge.errors import BridgeError
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 
 __all__ = ["CommitReport", "InstanceReport", "ShardObserver", "ShardReport"]
 

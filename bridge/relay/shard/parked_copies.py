@@ -9,7 +9,7 @@ from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import Encoded, EncodedRow
 from bridge.core.relay.effects import ReadParked
 from bridge.errors import OperatorError
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.relay.shard.ports import EventCopies
 
 __all__ = ["copied_page", "with_originals", "within_shard"]

@@ -15,8 +15,8 @@ from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import LogEnd, RecordFilter, WrittenRecord
 from bridge.kafka.produce.transactional import OffsetCheck
-from bridge.records.encoder import OutboundRecord
 from bridge.records.headers import Header
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import ParkedLedger
 
 __all__ = [

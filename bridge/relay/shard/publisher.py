@@ -23,8 +23,8 @@ from bridge.core.relay.effects import (
 from bridge.core.relay.missing_markers import TransactionId
 from bridge.errors import BridgeError, FencedError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
-from bridge.records.encoder import OutboundRecord
 from bridge.records.headers import Header
+from bridge.records.outbound import OutboundRecord
 from bridge.records.published_heads import HeadRecords
 from bridge.records.transactions import resumed_header
 from bridge.relay.shard.loss_notes import LossNotes

@@ -33,10 +33,12 @@ from bridge.journals.ports.journal import JournalReader, LivePage
 from bridge.journals.shared.restores.last_events import require_last_events
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.records.dead_letters import ParkingRecords
-from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.encoder import RowEncoder
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import ParkedLedger
 from bridge.records.partitioning import partitions_of
 from bridge.records.routing import require_same_routing
+from bridge.records.topic_facts import TopicFacts
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.idle_reads import IdleReads
 from bridge.relay.shard.parked_copies import copied_page, with_originals, within_shard

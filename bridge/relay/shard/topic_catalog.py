@@ -12,7 +12,7 @@ from bridge.kafka.admin.topic_requirements import (
     require_not_compacted,
     uneven_partitions,
 )
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 
 __all__ = ["TagTopicAdmin", "TopicCatalog"]

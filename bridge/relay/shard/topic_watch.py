@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 from bridge.core.relay.effects import CheckTopics
 from bridge.errors import UnavailableError
-from bridge.records.encoder import TopicFacts
 from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_facts import TopicFacts
 from bridge.relay.shard.runtime import Inbox, Runtime
 
 __all__ = ["TopicObservation", "TopicWatch"]

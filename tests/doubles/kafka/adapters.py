@@ -14,10 +14,11 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.triage import triage
 from bridge.kafka.produce.transactional import OffsetCheck
 from bridge.records.cursor_codec import decode_cursor
-from bridge.records.encoder import OutboundRecord, TopicFacts
 from bridge.records.headers import Header
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import ParkedLedger
 from bridge.records.published_heads import decode_head
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import collision_key
 from tests.doubles.kafka.broker import BrokerError, MemoryBroker, ProducerSession
 

@@ -10,8 +10,9 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from threading import RLock
 
-from bridge.records.encoder import OutboundRecord, TopicFacts, exact_size
 from bridge.records.headers import Header
+from bridge.records.outbound import OutboundRecord, exact_size
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = [
     "BrokerError",

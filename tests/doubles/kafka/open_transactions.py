@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import LogEnd, RecordFilter, WrittenRecord
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from tests.doubles.kafka.adapters import translated_errors
 from tests.doubles.kafka.broker import MemoryBroker, StoredRecord
 

@@ -10,7 +10,7 @@ from bridge.core.model.published_head import PublishedHead
 from bridge.core.relay.effects import Verdict
 from bridge.errors import UnavailableError
 from bridge.records.cursor_codec import encode_cursor
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.published_heads import HeadRecords, encode_head
 from bridge.relay.shard.topic_catalog import TagTopicAdmin
 from tests.contracts.heads import HeadsContract, HeadsSubject

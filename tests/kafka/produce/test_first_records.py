@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce import publisher as module
 from bridge.kafka.produce.publisher import SETTLED_S, KafkaPublisher
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from tests.kafka.test_contract import RealSubject
 from tests.services import KafkaBroker
 from tests.waiting import wait_until

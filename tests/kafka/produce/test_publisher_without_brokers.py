@@ -8,7 +8,7 @@ from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.kafka.produce.publisher import KafkaPublisher
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from tests.services import KafkaFactory
 from tests.waiting import wait_until
 

@@ -26,7 +26,8 @@ from bridge.reconcile.matchers.number import mark_taken, match_by_number
 from bridge.reconcile.row_filter import UnpublishedFilter
 from bridge.reconcile.topics import TopicRecord
 from bridge.records.digest import row_digests
-from bridge.records.encoder import OutboundRecord, RowEncoder
+from bridge.records.encoder import RowEncoder
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import ParkedLedger
 from bridge.records.topic_names import TopicNames
 from tests.records.rows import facts, row

@@ -17,8 +17,8 @@ from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.report import Difference
 from bridge.reconcile import loading
 from bridge.reconcile.topics import TopicRecord
-from bridge.records.encoder import TopicFacts
 from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_facts import TopicFacts
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.contracts.outbox import purge
 from tests.journals.sqlite.subject import ACTOR_TS

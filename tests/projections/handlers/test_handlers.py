@@ -25,8 +25,10 @@ from bridge.projections.running import run_in_background
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.worker.applier import Applier
 from bridge.projections.worker.assemble import subscription_of
-from bridge.records.encoder import RowEncoder, TopicFacts, mark_late
+from bridge.records.encoder import RowEncoder
 from bridge.records.inbound import InboundRecord
+from bridge.records.outbound import mark_late
+from bridge.records.topic_facts import TopicFacts
 from tests.projections.stores.databases import (
     DATABASES,
     POSTGRES,

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from bridge.config import Config
 from bridge.core.relay.batching import EncodedBlock, single_rows
 from bridge.kafka.record_formats import debezium_format
-from bridge.records.encoder import RowEncoder, exact_size
+from bridge.records.encoder import RowEncoder
 from bridge.records.formats.actor_ts import unwrap
 from bridge.records.formats.avro.envelope import AvroEnvelopeFormat
 from bridge.records.formats.avro.schema import AvroSchema
@@ -20,6 +20,7 @@ from bridge.records.formats.base import RawFormat, UnencodableError
 from bridge.records.formats.cloudevents import CloudEventsFormat
 from bridge.records.formats.formatter import Formatter
 from bridge.records.formats.transforms import type_from_payload
+from bridge.records.outbound import exact_size
 from bridge.records.record_block import RecordsByRow
 from bridge.records.record_bytes import record_fields
 from bridge.records.topic_names import TopicNames

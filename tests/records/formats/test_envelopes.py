@@ -12,10 +12,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.records.digest import row_digests, stored_digests
-from bridge.records.encoder import exact_size
 from bridge.records.formats.avro.envelope import AvroEnvelopeFormat
 from bridge.records.formats.cloudevents import CloudEventsFormat
 from bridge.records.inbound import MalformedRecordError
+from bridge.records.outbound import exact_size
 from tests.records.formats.encoding import SOURCE, encoded, event_of, header_bytes, record_of
 from tests.records.rows import row
 

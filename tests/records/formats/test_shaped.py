@@ -9,8 +9,8 @@ from bridge.admin.context import JournalContext
 from bridge.adopt.config_text import validated
 from bridge.core.model.rows import JournalRow
 from bridge.errors import ConfigError
-from bridge.records.encoder import TopicFacts
 from bridge.records.inbound import InboundRecord, decode
+from bridge.records.topic_facts import TopicFacts
 
 _TOPIC = TopicFacts("shop.orders", "", 1, 10**6, -1, 2**63 - 1, 2**63 - 1, append_time=True)
 _COLUMNS = {"id": "id", "persistence_id": "key", "payload": "body", "tags": "orders"}

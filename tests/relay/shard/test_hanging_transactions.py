@@ -6,7 +6,7 @@ from typing import cast
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.sharding import Shard
 from bridge.errors import UnavailableError
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import PartitionTails
 from bridge.relay.shard.runtime import Runtime

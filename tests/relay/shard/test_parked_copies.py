@@ -3,7 +3,8 @@
 from bridge.core.model.rows import JournalRow, UnreadableRow, original_of
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import single_rows
-from bridge.records.encoder import RowEncoder, TopicFacts
+from bridge.records.encoder import RowEncoder
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 from bridge.relay.shard.parked_copies import with_originals, within_shard
 

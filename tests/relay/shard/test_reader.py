@@ -25,8 +25,10 @@ from bridge.core.relay.effects import (
 )
 from bridge.journals.ports.journal import JournalReader
 from bridge.records.dead_letters import ParkingRecords
-from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.encoder import RowEncoder
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import ParkedStore, StateReaders

@@ -17,8 +17,7 @@ from google_crc32c import value as crc32c
 
 from bridge.clock import wall_clock_ms
 from bridge.kafka.client.offsets import PartitionId
-from bridge.records.encoder import SEND_TIME
-from bridge.records.outbound import OutboundRecord
+from bridge.records.outbound import SEND_TIME, OutboundRecord
 from bridge.records.record_block import RecordsByRow
 from bridge.records.record_bytes import VARINTS, SmallKeyCache, record_fields, varint, with_header
 from bridge.records.transactions import TransactionRecords

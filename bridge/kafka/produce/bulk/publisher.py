@@ -20,7 +20,7 @@ from bridge.kafka.produce.bulk.connections import RotatingLoop
 from bridge.kafka.produce.bulk.producer import TransactionalProducer
 from bridge.kafka.produce.diagnostics import METADATA_TIMEOUT_S, undelivered_error
 from bridge.kafka.produce.transactional import OffsetCheck, TransactionalPublisher
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 
 __all__ = ["BulkPublisher"]
 

@@ -27,7 +27,7 @@ from bridge.reconcile.journal_rows import event_id_of, id_column, rows_from
 from bridge.reconcile.matchers.content import IS_FOREIGN
 from bridge.reconcile.placement import Placement
 from bridge.reconcile.topics import read_messages
-from bridge.records.encoder import TopicFacts
+from bridge.records.topic_facts import TopicFacts
 
 __all__ = ["Proof"]
 

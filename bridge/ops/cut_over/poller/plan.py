@@ -22,8 +22,8 @@ from bridge.reconcile.journal_rows import id_column
 from bridge.reconcile.matchers.content import IS_FOREIGN, add_messages, match_by_content
 from bridge.reconcile.placement import Placement
 from bridge.reconcile.topics import read_messages
-from bridge.records.encoder import TopicFacts
 from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_facts import TopicFacts
 from bridge.relay.take_over import TakeOver
 
 __all__ = ["PollerPlan", "SecondPollerPlan"]

@@ -12,8 +12,8 @@ from bridge.errors import UnavailableError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import LogEnd, WrittenRecord
 from bridge.logs import get_logger
-from bridge.records.encoder import OutboundRecord, with_records
 from bridge.records.headers import LATE_HEADER
+from bridge.records.outbound import OutboundRecord, with_records
 from bridge.records.transactions import sequence_of
 from bridge.relay.shard.ports import PartitionTails
 from bridge.relay.shard.runtime import Runtime

@@ -15,8 +15,8 @@ from bridge.core.relay.missing_markers import (
 from bridge.kafka.client.errors import outage
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import WrittenRecord
-from bridge.records.encoder import OutboundRecord
 from bridge.records.manifest_codec import manifest_of
+from bridge.records.outbound import OutboundRecord
 from bridge.records.transactions import fingerprint, identity, source_of, transaction_of
 from bridge.relay.shard.transactions.scans import PartitionScanner
 from bridge.relay.shard.transactions.scope import ShardScope

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import WrittenRecord
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.transactions import source_of, transaction_of
 from bridge.relay.shard.ports import PartitionTails
 from bridge.relay.shard.runtime import Runtime

@@ -44,8 +44,9 @@ from bridge.kafka.client.errors import outage
 from bridge.kafka.client.offsets import PartitionId
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
-from bridge.records.encoder import SEND_TIME, OutboundRecord, TopicFacts
+from bridge.records.outbound import SEND_TIME, OutboundRecord
 from bridge.records.parked_codec import request_key
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.transactions import (
     ABORT_ONLY_ID,
     LATER_WITNESS_HEADER,

@@ -4,8 +4,9 @@ from collections.abc import Iterator, Mapping
 
 from bridge.core.relay.batching import BatchLimits
 from bridge.errors import SetupError
-from bridge.records.encoder import SEND_TIME, OutboundRecord, TopicFacts, exact_size
 from bridge.records.headers import APPENDED_HEADER_BYTES, LATE_HEADER
+from bridge.records.outbound import SEND_TIME, OutboundRecord, exact_size
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.transactions import without_transaction
 from bridge.relay.shard.transactions.lost_records import LostRecords
 

@@ -6,7 +6,7 @@ from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
 from bridge.kafka.client.offsets import PartitionId
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import is_request
 from bridge.records.topic_names import matches_any
 from bridge.records.transactions import source_of

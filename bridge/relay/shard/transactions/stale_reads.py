@@ -12,7 +12,7 @@ from bridge.core.relay.effects import Failed, Verdict
 from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import WrittenRecord
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.parked_codec import is_request
 from bridge.relay.shard.ports import PartitionTails
 

@@ -12,9 +12,9 @@ from bridge.errors import UnavailableError
 from bridge.kafka.client.errors import outage
 from bridge.kafka.client.offsets import PartitionId
 from bridge.records.cursor_codec import encode_cursor
-from bridge.records.encoder import OutboundRecord
 from bridge.records.headers import Header
 from bridge.records.manifest_codec import manifest_header
+from bridge.records.outbound import OutboundRecord
 from bridge.records.transactions import (
     ABORT_ONLY_ID,
     TransactionRecords,

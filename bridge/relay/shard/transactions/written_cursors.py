@@ -7,8 +7,8 @@ from bridge.core.relay.manifest import Manifest
 from bridge.core.relay.missing_markers import TransactionId
 from bridge.kafka.client.offsets import PartitionId
 from bridge.records.cursor_codec import decode_cursor
-from bridge.records.encoder import OutboundRecord
 from bridge.records.manifest_codec import manifest_of
+from bridge.records.outbound import OutboundRecord
 from bridge.records.transactions import LATER_WITNESS_HEADER, resumed_header, transaction_of
 from bridge.relay.shard.ports import PartitionTails
 from bridge.relay.shard.transactions.scans import PartitionScanner

@@ -11,8 +11,10 @@ from hypothesis import strategies as st
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import EncodedBlock
 from bridge.kafka.produce.bulk.batches import PendingRecords, compression_of
-from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.encoder import RowEncoder
+from bridge.records.outbound import OutboundRecord
 from bridge.records.record_block import RecordsByRow
+from bridge.records.topic_facts import TopicFacts
 from bridge.records.topic_names import TopicNames
 from bridge.records.transactions import TransactionRecords, with_transaction_header
 

@@ -18,7 +18,8 @@ from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.kafka.produce.publisher import KafkaPublisher
 from bridge.records.cursor_codec import encode_cursor
-from bridge.records.encoder import OutboundRecord, RowEncoder
+from bridge.records.encoder import RowEncoder
+from bridge.records.outbound import OutboundRecord
 from bridge.records.topic_names import TopicNames
 from bridge.records.transactions import TransactionRecords
 from tests import services

@@ -10,7 +10,7 @@ from bridge.core.relay.effects import Verdict
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.records.cursor_codec import encode_cursor
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from tests.contracts.publisher import BATCH_BYTES, a_cursor
 from tests.integration.proxy import Api, Proxy
 from tests.kafka.test_contract import RealSubject

@@ -14,7 +14,7 @@ from bridge.errors import UnavailableError
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.kafka.produce.diagnostics import Replicas, undelivered_error
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from tests.contracts.publisher import BATCH_BYTES
 from tests.integration.proxy import Api, Proxy
 from tests.kafka.test_contract import RealSubject

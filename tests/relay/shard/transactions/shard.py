@@ -9,7 +9,7 @@ from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.records.cursor_codec import encode_cursor
-from bridge.records.encoder import OutboundRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.records.transactions import transaction_header, with_transaction_header
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 from bridge.relay.shard.transactions.scope import ShardScope

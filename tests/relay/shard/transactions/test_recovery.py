@@ -12,7 +12,7 @@ from bridge.core.relay.effects import Failed
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.kafka.produce.open_transactions import LogEnd
 from bridge.records.cursor_codec import encode_cursor
-from bridge.records.encoder import SEND_TIME
+from bridge.records.outbound import SEND_TIME
 from bridge.records.transactions import transaction_header
 from tests.logs.capture import capture_logs
 from tests.relay.shard.transactions.shard import BLUE, CURSORS, HEADS, NOW_MS, RED, OneShard
