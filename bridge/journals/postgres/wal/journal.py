@@ -55,9 +55,10 @@ from bridge.journals.postgres.wal.slot import (
 from bridge.journals.postgres.wal.slot_guard import RelaySlotGuard, SlotGuard
 from bridge.journals.postgres.wal.stream.connection import WalStream
 from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError, WalRowConverter
-from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow
+from bridge.journals.postgres.wal.stream.decoding import Decoder
 from bridge.journals.postgres.wal.stream.parked_rows import WalOriginals, logged_originals
 from bridge.journals.postgres.wal.stream.reader import WalReader
+from bridge.journals.postgres.wal.stream.rows import WalRow
 from bridge.journals.postgres.wal.stream.schema_names import SchemaNames
 from bridge.journals.postgres.wal.stream.unfit_tables import rows_of_members
 from bridge.journals.shared.factories import SqlTarget

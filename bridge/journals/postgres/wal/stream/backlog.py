@@ -16,8 +16,9 @@ from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.slot import reader_of, require_retained, require_slot
 from bridge.journals.postgres.wal.stream.connection import WalStream
 from bridge.journals.postgres.wal.stream.conversion import LoggedKey, WalRowConverter
-from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow
+from bridge.journals.postgres.wal.stream.decoding import Decoder
 from bridge.journals.postgres.wal.stream.reader import WalReader
+from bridge.journals.postgres.wal.stream.rows import WalRow
 from bridge.journals.postgres.wal.stream.schema_names import SchemaNames
 from bridge.journals.shared.restores.witness import mismatch
 

@@ -38,7 +38,7 @@ from bridge.layouts.references import MESSAGE, SCHEMA, TABLE
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 
-__all__ = ["Decoder", "WalRow", "WholeRow", "table_name"]
+__all__ = ["Decoder", "WholeRow", "table_name"]
 
 _KEY_BYTES = 1_024
 """Longer values, except ids, are skipped if only keys and times are needed."""

@@ -25,8 +25,9 @@ from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table_expressions import event_columns
 from bridge.journals.postgres.wal.slot import WalDatabase, read_columns
 from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError, WalRowConverter
-from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow, WholeRow
+from bridge.journals.postgres.wal.stream.decoding import Decoder, WholeRow
 from bridge.journals.postgres.wal.stream.pgoutput import RelationMessage
+from bridge.journals.postgres.wal.stream.rows import WalRow
 
 __all__ = ["WalOriginals", "logged_originals"]
 
