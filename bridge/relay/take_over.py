@@ -33,7 +33,7 @@ _TAG_PAGES: Final = 10
 
 _START_AFRESH: Final = (
     "stop the poller, then run `bridge uninstall --drop-events` and `bridge init`, which finds "
-    "the unsent rows in the table again"
+    "the unsent rows in the table again; give it --relay-role if the relay has its own role"
 )
 
 

@@ -3,6 +3,7 @@
 import pytest
 from sqlalchemy import make_url
 
+from bridge.errors import SetupError
 from tests.hostile.consumer import TopicReader
 from tests.integration.administration import Administrator
 from tests.integration.cleaning import clean_up, release_read_log, table_of
@@ -98,6 +99,29 @@ def test_the_mark_fits_its_column(outbox, column, kind, sent, expected):
         assert table.mark(list(table.old_rows(10))) == 1
         assert (table.marks().sent, list(table.old_rows(10))) == (1, [])
     assert outbox.sql(f"SELECT count(*) FROM outbox WHERE {expected}") == [(1,)]
+
+
+@pytest.mark.parametrize("kind", ["varchar(3)", "enum"])
+def test_a_mark_that_its_column_cannot_hold_changes_no_row(outbox, kind):
+    declared = kind.replace("enum", "state" if outbox.is_postgres else "enum('NEW', 'DONE')")
+    if declared == "state":
+        outbox.sql("CREATE TYPE state AS enum ('NEW', 'DONE')")
+    outbox.sql(f"ALTER TABLE outbox ADD status {declared} DEFAULT 'NEW'")
+    outbox.add("a")
+    outbox.configure_for(log=True, mark_sent=True, columns={"sent": {"status": ["SENT"]}})
+    outbox.bridge.call("init")
+    with table_of(outbox) as table, pytest.raises(SetupError, match="cannot hold the mark 'SENT'"):
+        table.mark(list(table.old_rows(10)))
+    assert outbox.sql("SELECT status FROM outbox") == [("NEW",)]
+
+
+def test_a_row_whose_mark_a_check_refuses_keeps_no_other(outbox):
+    outbox.sql("ALTER TABLE outbox ADD CHECK (sent_at IS NULL OR message_key <> 'b')")
+    outbox.configure_for(log=True, mark_sent=True)
+    outbox.add("a", "b", "c")
+    outbox.bridge.call("init")
+    outbox.drain()
+    assert _unmarked(outbox) == ["b"]
 
 
 def test_check_tries_the_privilege_that_init_grants(outbox):

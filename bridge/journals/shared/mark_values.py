@@ -4,10 +4,11 @@ import re
 from datetime import UTC, datetime
 from typing import Literal, assert_never
 
+from bridge.errors import SetupError
 from bridge.layouts import Layout
 from bridge.layouts.marks import WHEN
 
-__all__ = ["MarkKind", "mark_value"]
+__all__ = ["MarkKind", "mark_value", "unfit_mark"]
 
 MarkKind = Literal["flag", "int", "bigint", "local_time", "utc_time", "text"]
 """The type of the mark's column. An integer that is too small for a time is a flag."""
@@ -39,3 +40,13 @@ def mark_value(layout: Layout, kind: MarkKind, now_ms: int) -> str:
             return now.replace(tzinfo=None).isoformat(" ", "milliseconds")
         case _:
             assert_never(kind)
+
+
+def unfit_mark(table: str, layout: Layout, value: object) -> SetupError:
+    """Return the error for a mark that its column refuses, or would store as another value."""
+    column = layout.sent and layout.sent.column
+    return SetupError(
+        f"journal {table}: its column {column} cannot hold the mark {value!r}, so no row is marked",
+        f"name a value that it can hold first, as in `columns.sent: {{{column}: [VALUE]}}`",
+        code="journal-unfit",
+    )

@@ -34,7 +34,7 @@ from bridge.journals.mysql.db.variants import variant, variant_key
 from bridge.journals.ports.outbox_table import Marks
 from bridge.journals.ports.risks import Risk
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.mark_values import MarkKind
+from bridge.journals.shared.mark_values import MarkKind, unfit_mark
 from bridge.journals.shared.messages import cascading_clean_up
 from bridge.journals.shared.outbox_table import (
     BLOCK_ROWS,
@@ -254,7 +254,14 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             width = sum(column.is_primary for column in self._known_columns().values())
             params |= {"primary_keys": [(None,) * width], "keys": [None]}
         source = "logged" if self._reads_log else "copied"
-        return self._without_waiting(self._statement(f"{name}_{source}_rows"), params)
+        statement = self._statement(f"{name}_{source}_rows")
+        if name != "mark":
+            return self._without_waiting(statement, params)
+        with self._connected().brief_transaction():
+            count = self._without_waiting(statement, params)
+            if count is not None and self._rows("still_unmarked", **params):
+                raise unfit_mark(self._table.table, self._layout, params["mark"])
+        return count
 
     def unlist(self, entries: Sequence[str]) -> None:
         if self._reads_log:

@@ -27,7 +27,9 @@ Rows = Sequence[tuple[Any, ...]]
 _UNKNOWN_OBJECT = frozenset({1054, 1146, 1305, 1360})  # also procedure and trigger
 _READ_ONLY = frozenset({1290, 1792, 1836})
 _BUSY = frozenset({1205, 1317, 1969, 3024, 3572})
-_ROW_REFUSED = frozenset({1217, 1451, 1644})  # by a foreign key, or a trigger's SIGNAL
+_ROW_REFUSED = frozenset({1062, 1217, 1451, 1452, 1644, 3819, 4025})
+"""By a unique key, a foreign key, a trigger's SIGNAL, or a CHECK of MySQL or MariaDB."""
+_INSPECT = "`bridge check --connect` inspects the journal"
 _TOO_DEEP = 3157
 _PATTERN_LIMITS = (3698, 3699)
 _WRONG_OFFSET = 1220  # no event starts at this offset of a binlog file
@@ -236,7 +238,7 @@ def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError
         hint = "another transaction holds a lock: end it if this persists"
         return LockWaitError(what, hint, code="database-unavailable")
     if code in _ROW_REFUSED:
-        return RowRefusedError(what, code="database-error")
+        return RowRefusedError(what, _INSPECT, code="database-error")
     if code == _TOO_DEEP:
         hint = "correct or delete the row whose JSON has more than 100 levels"
         return TooDeepError(what, hint, code="database-error")
@@ -257,6 +259,4 @@ def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError
         error, driver.OperationalError | driver.InterfaceError | driver.InternalError
     ):
         return outage(what)
-    return OperatorError(
-        what, "`bridge check --connect` inspects the journal", code="database-error"
-    )
+    return OperatorError(what, _INSPECT, code="database-error")

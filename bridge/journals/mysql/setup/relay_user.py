@@ -45,12 +45,11 @@ def check_privileges(session: MysqlSession, ddl: Ddl) -> Iterator[Finding]:
             if session.refusal(trial, _DENIED) is None:
                 continue
             what = f"the relay's user lacks {privilege} on {name.replace('%%', '%')}"
-            if name == quoted(QUEUE_TABLE):
-                yield warning(f"{what}: published rows are not cleaned up", _INIT)
-            elif privilege == "SELECT" or name == quoted(STATE_TABLE):
+            is_read = privilege == "SELECT" and name != quoted(QUEUE_TABLE)
+            if is_read or name == quoted(STATE_TABLE):
                 yield error(what, _INIT, code="database-privilege")
             else:
-                yield warning(f"{what}: published rows stay in the copy table, which grows", _INIT)
+                yield warning(f"{what}: published rows are not cleaned up", _INIT)
 
 
 def check_temporary_tables(

@@ -5,7 +5,7 @@
 
 -- name: delete_logged_rows
 -- Only this statement and the next two change the application's rows. The digest distinguishes a listed row
--- from one that has got its primary key since. {changed} is one of the two statements after these.
+-- from one that has got its primary key since. {changed} is `table_by_key` or `table_locked_first`.
 DELETE raw FROM {changed}
 WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s
 
@@ -19,6 +19,11 @@ WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s
 -- name: mark_logged_rows
 UPDATE {changed} SET {mark_column} = %(mark)s
 WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s
+
+-- name: still_unmarked
+-- bridge's sessions are not strict, so the server cuts a mark that does not fit, or stores an empty one.
+SELECT 1 FROM {journal_table} AS raw
+WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s AND NOT ({is_sent}) LIMIT 1
 
 -- name: table_by_key
 -- MariaDB fails at once at a locked row, because `no_lock_wait` allows no wait.

@@ -45,7 +45,7 @@ from bridge.journals.postgres.db.table_expressions import (
     with_parameters,
 )
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.mark_values import MarkKind
+from bridge.journals.shared.mark_values import MarkKind, unfit_mark
 from bridge.journals.shared.messages import cascading_clean_up
 from bridge.journals.shared.outbox_table import (
     BLOCK_ROWS,
@@ -206,6 +206,10 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             except (IntegrityError, errors.RaiseException) as e:
                 what = f"{subject}: {e.diag.message_primary}"
                 raise RowRefusedError(what, code="database-error") from None
+            except errors.DataError:
+                if name != "mark":
+                    raise
+                raise unfit_mark(self._table.display_name, self._layout, params["mark"]) from None
             except errors.ObjectNotInPrerequisiteState as e:
                 if e.diag.source_function != "CheckCmdReplicaIdentity":
                     raise

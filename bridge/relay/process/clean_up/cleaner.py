@@ -57,7 +57,8 @@ _UNPROVEN_HINT = (
     "yourself once no consumer needs them"
 )
 _REFUSED_HINT = (
-    "only these rows stay, and they are tried again every 10 minutes: remove what refers to them"
+    "only these rows stay, and they are tried again every 10 minutes: change them, the rows that "
+    "refer to them, or the constraint or trigger that the error names"
 )
 
 
