@@ -120,6 +120,7 @@ class OutboxReader:
 
     def read_entity(self, *_: object, **__: object) -> tuple[Sequence[JournalRow], bool]:
         """Return nothing: no row can be found by its number."""
+        self._log.numbering()  # raises unless it is attached, as the port requires
         return [], False
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
