@@ -24,6 +24,7 @@ from benchmarks.harness.report import (
     OTHER_COST,
     SPEED,
     Comparison,
+    checkouts_table,
     clean_up_table,
     figures_table,
     ratios_table,
@@ -37,7 +38,7 @@ from benchmarks.harness.servers import (
     start_database,
     start_kafka,
 )
-from benchmarks.harness.sides import CLEANING, DEBEZIUM, SIDES, with_nothing_due
+from benchmarks.harness.sides import CLEANING, DEBEZIUM, OTHER, SIDES, with_nothing_due
 from benchmarks.harness.trial import Trial, open_trial
 from benchmarks.writers import commit_rates_table
 from tests.services import KafkaBroker
@@ -68,6 +69,8 @@ def main() -> None:
         if "debezium" not in options.skip and columns is not OTHER_COST:
             print(f"\n{ratios_table(comparisons, columns)}")
     print(f"\n{clean_up_table(comparisons)}")
+    if options.beside:
+        print(f"\n{checkouts_table(comparisons)}")
     if options.chart:
         options.chart.write_text(draw_chart(comparisons), encoding="utf-8")
     installs = {name: one for name, one in _INSTALLS.items() if "writers" in _parts(name, options)}
@@ -143,7 +146,8 @@ def _parse_options() -> argparse.Namespace:
     add("--broker-warm-up", type=int, default=60, help="seconds of small transactions")
     add("--rate", type=int, default=1_000, help="rows/s of a latency run")
     add("--seconds", type=int, default=6, help="length of a latency run")
-    add("--ordinary-seconds", type=int, default=10, help="length of each load of ordinary use")
+    add("--ordinary-seconds", type=int, default=20, help="length of each load of ordinary use")
+    add("--beside", type=Path, metavar="CHECKOUT", help="also measure that code on each side")
     add("--chart", type=Path, help="SVG file to write")
     return parser.parse_args()
 
@@ -159,7 +163,12 @@ def _warm_kafka(brokers: int, options: argparse.Namespace) -> Iterator[KafkaBrok
 def _sides_of(product: str, options: argparse.Namespace) -> dict[str, Deploy]:
     family = MARIADB if product == MYSQL else product
     chosen = {name: SIDES[name] for name in options.only if SIDES[name].product == family}
-    return {name: partial(deploy_bridge, side.journal) for name, side in chosen.items()}
+    checkouts = {"": None, OTHER: options.beside} if options.beside else {"": None}
+    return {
+        prefix + name: partial(deploy_bridge, side.journal, checkout=checkout)
+        for name, side in chosen.items()
+        for prefix, checkout in checkouts.items()
+    }
 
 
 @dataclass(frozen=True)
@@ -202,7 +211,8 @@ class _Bench:
 
 def _pair_with_nothing_due(bench: _Bench) -> dict[str, Deploy]:
     """Return the side with a clean-up, and the same side without it."""
-    names = [name for name in bench.sides if name.removesuffix(CLEANING) + CLEANING in bench.sides]
+    ours = [name for name in bench.sides if name in SIDES]
+    names = [name for name in ours if name.removesuffix(CLEANING) + CLEANING in ours]
     return {name: partial(deploy_bridge, with_nothing_due(SIDES[name])) for name in names}
 
 

@@ -16,6 +16,9 @@ __all__ = ["measure_busy_use", "measure_quiet_use"]
 
 _EVENTS_PER_S = 20
 _SETTLING_S = 0.5
+_LEAD_S = 12
+"""Of events before the measurement. A clean-up works every 10 s, and needs rows that are due."""
+
 _UPDATES_PER_S, _UPDATED_ROWS, _OTHER_ROWS = 100, 20, 10_000
 """The busy database's transactions on another table, the rows of each, and that table's size."""
 
@@ -78,10 +81,10 @@ def measure_busy_use(trial: Trial, seconds: int) -> BusyUse:
 
 
 def _settle(trial: Trial) -> int:
-    """Let the publisher open its last connections; return the number of the next row."""
-    first = range(trial.first_row, trial.first_row + 2)
-    timed_commits(trial, [Commit(1.0, first)], 0)
-    return first.stop
+    """Let the publisher reach its steady state; return the number of the next row."""
+    commits = _at_random_times(trial.first_row, _LEAD_S)
+    timed_commits(trial, commits, 0)
+    return commits[-1].rows.stop
 
 
 def _at_random_times(first_row: int, seconds: int) -> list[Commit]:

@@ -111,9 +111,13 @@ class _RelayProcess:
 
 @contextmanager
 def deploy_bridge(
-    journal: Mapping[str, object], pipeline: Pipeline, shards: int = 1
+    journal: Mapping[str, object], pipeline: Pipeline, shards: int = 1, checkout: Path | None = None
 ) -> Iterator[Publisher]:
-    """Run `bridge init`. Settings other than the journal's keys and `shards` are the defaults."""
+    """Run `bridge init`. Settings other than the journal's keys and `shards` are the defaults.
+
+    Args:
+        checkout: has the code to run, unless that is ours.
+    """
     workload = pipeline.workload
     journal = {"accept_risks": ["unordered-backfill"], **journal}  # Debezium's table has no order
     config = {
@@ -124,9 +128,9 @@ def deploy_bridge(
         "relay": {"shards": shards},
     }
     with tempfile.TemporaryDirectory() as folder:
-        command = Bridge(Path(folder, "bridge.yaml"), Path(folder, "relay.log"))
+        command = Bridge(Path(folder, "bridge.yaml"), Path(folder, "relay.log"), checkout)
         YAML(typ="safe").dump(config, command.config)
-        command.call("init")
+        (command.run if checkout else command.call)("init")
         relay = _RelayProcess(command)
         try:
             yield relay

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from statistics import median, quantiles
 from typing import NamedTuple
 
-from benchmarks.harness.sides import CLEANING, DEBEZIUM
+from benchmarks.harness.sides import CLEANING, DEBEZIUM, OTHER
 
 __all__ = [
     "DATABASE_COST",
@@ -12,6 +12,7 @@ __all__ = [
     "OTHER_COST",
     "SPEED",
     "Comparison",
+    "checkouts_table",
     "clean_up_table",
     "figures_table",
     "label_of",
@@ -45,6 +46,10 @@ FIGURES = SPEED | DATABASE_COST | OTHER_COST
 _CLEAN_UP_RATIOS = {
     **{n: FIGURES[n][0] for n in ("rows_per_s", "p50_ms", "quiet_p50_ms", "quiet_database")},
     "log_per_event": "database's log, per event",
+}
+_CHECKOUT_RATIOS = {
+    **{name: FIGURES[name][0] for name in (*SPEED, "quiet_database")},
+    "deleted_per_s": "deleted rows/s",
 }
 
 
@@ -121,6 +126,18 @@ def ratios_table(comparisons: Sequence[Comparison], columns: Collection[str] = S
         if side != DEBEZIUM and not figures.keys().isdisjoint(columns)
     )
     return table(["ratio to Debezium", "", *(FIGURES[name][0] for name in columns)], rows)
+
+
+def checkouts_table(comparisons: Sequence[Comparison]) -> str:
+    """Return the median and the range of the ratios to another checkout within a round."""
+    rows = (
+        [comparison.title, label_of(side)]
+        + [ratio_with_range(own[n], other[n]) if n in own else "" for n in _CHECKOUT_RATIOS]
+        for comparison in comparisons
+        for side, own in comparison.rounds.items()
+        if (other := comparison.rounds.get(OTHER + side))
+    )
+    return table(["ratio to the other checkout", "", *_CHECKOUT_RATIOS.values()], rows)
 
 
 def clean_up_table(comparisons: Sequence[Comparison]) -> str:

@@ -5,11 +5,14 @@ from typing import NamedTuple
 
 from benchmarks.harness.servers import MARIADB, POSTGRES
 
-__all__ = ["CLEANING", "DEBEZIUM", "SIDES", "Side", "with_nothing_due"]
+__all__ = ["CLEANING", "DEBEZIUM", "OTHER", "SIDES", "Side", "with_nothing_due"]
 
 DEBEZIUM = "Debezium"
 CLEANING = "+clean-up"
 """Ends the name of a side that deletes its rows. The rest names the same side without that."""
+
+OTHER = "other "
+"""Begins the name of a side that runs another checkout. The rest names the same side with ours."""
 
 
 class Side(NamedTuple):

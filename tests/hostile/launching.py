@@ -55,19 +55,20 @@ class Process(Protocol):
     def send_signal(self, number: int, /) -> None: ...
 
 
-def launch(arguments: Sequence[str], out: Path, err: Path) -> Process:
+def launch(arguments: Sequence[str], out: Path, err: Path, checkout: Path | None = None) -> Process:
     """Start ``bridge ARGUMENTS``; no variable of our environment changes its configuration.
 
     Args:
         out, err: files that its output is appended to; they may be one.
+        checkout: has the code to run, unless that is ours.
     """
     environment = {k: v for k, v in os.environ.items() if not k.startswith("BRIDGE_")}
     with out.open("ab") as stdout, err.open("ab") as stderr:
-        if os.environ.get("BRIDGE_TEST_FORK"):
+        if os.environ.get("BRIDGE_TEST_FORK") and checkout is None:
             return _Forked(arguments, environment, out, err)
         return subprocess.Popen(
             [sys.executable, "-m", "bridge", *arguments],
-            cwd=_ROOT,
+            cwd=checkout or _ROOT,
             env=environment,
             stdin=subprocess.DEVNULL,
             stdout=stdout,

@@ -103,10 +103,12 @@ class Bridge:
     Attributes:
         config: its configuration file.
         log: where its relays write what they print.
+        checkout: see `launch`; `call` ignores it.
     """
 
     config: Path
     log: Path
+    checkout: Path | None = None
 
     def run(self, *arguments: str, timeout_s: float = 60.0) -> str:
         """Run a command to its end; its standard output.
@@ -124,7 +126,7 @@ class Bridge:
         """As `run`, for a command that may exit with any code."""
         with TemporaryDirectory() as folder:
             out, err = Path(folder, "out"), Path(folder, "err")
-            process = launch(["-c", str(self.config), *arguments], out, err)
+            process = launch(["-c", str(self.config), *arguments], out, err, self.checkout)
             try:
                 return Ended(process.wait(timeout_s), out.read_text(), err.read_text())
             except TimeoutExpired as e:
@@ -179,7 +181,7 @@ class Relay:
     def __init__(self, bridge: Bridge, *command: str) -> None:
         self._log = bridge.log
         arguments = ["-c", str(bridge.config), *(command or ("relay",))]
-        self._process = launch(arguments, bridge.log, bridge.log)
+        self._process = launch(arguments, bridge.log, bridge.log, bridge.checkout)
 
     @property
     def pid(self) -> int:
