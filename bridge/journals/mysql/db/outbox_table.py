@@ -86,10 +86,6 @@ def _reader(table: MysqlTable) -> dict[str, object]:
     return {"app": app, "journal": journal}
 
 
-def _hashed(texts: Sequence[str]) -> list[str]:
-    return [sha256(text.encode(errors="replace")).hexdigest() for text in texts]
-
-
 def _with_texts(raw: RawRow) -> RawRow:
     """Decode a row's strings, and add them to its size."""
     fields = [decoded(value) if at in TEXTS else value for at, value in enumerate(raw)]
@@ -278,17 +274,25 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         self, event_ids: Sequence[str], ids: Sequence[str], payloads: Sequence[bytes | None]
     ) -> list[str]:
         """See `event_key` in `source.sql`. A wrong digest only keeps its row in the table."""
-        ends = ["" if data is None else "/" + sha256(data).hexdigest() for data in payloads]
-        parts = zip(_hashed(event_ids), _hashed(ids), ends, strict=True)
-        joined = [f"{event_id}/{id_}{end}" for event_id, id_, end in parts]
-        return [digest[:32].upper() for digest in _hashed(joined)]
+        keys = []
+        for event_id, id_, payload in zip(event_ids, ids, payloads, strict=True):
+            of_event_id = sha256(event_id.encode("utf-8", "replace")).hexdigest()
+            of_id = sha256(id_.encode("utf-8", "replace")).hexdigest()
+            if payload is None:
+                joined = f"{of_event_id}/{of_id}"
+            else:
+                joined = f"{of_event_id}/{of_id}/{sha256(payload).hexdigest()}"
+            keys.append(sha256(joined.encode()).hexdigest()[:32].upper())
+        return keys
 
     def _highest_copied(self, position: Position) -> int:
         read = position.highest if isinstance(position, GapsPosition) else 0
         found = self._connected().rows(load(_FILE, "highest_copied"), {"read": read})
         return int(found[0][0]) if found else 0
 
-    def _rows(self, name: str, **params: object) -> Sequence[tuple[Any, ...]]:
+    def _rows(self, name: str, **params: Any) -> Sequence[tuple[Any, ...]]:
+        if name == "enqueue":  # PyMySQL takes 25 times as long to escape the quotes of a string
+            params["text"] = params["text"].encode()
         return self._connected().rows(self._statement(name), _reader(self._table) | params)
 
     def _statement(self, name: str) -> str:

@@ -5,7 +5,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from hashlib import sha256
 from json.encoder import encode_basestring
-from operator import add
 from typing import Any, Final
 
 from psycopg import Connection, IntegrityError, ServerCursor, errors, sql
@@ -89,6 +88,14 @@ def _array(values: Sequence[str]) -> str:
     """Return the text of an array. psycopg's own takes longer than the statement that it is for."""
     escaped = "\0".join(values).replace("\\", "\\\\").replace('"', '\\"')
     return '{"' + escaped.replace("\0", '","') + '"}' if values else "{}"
+
+
+def _escaped(texts: Sequence[str]) -> Sequence[str]:
+    """Return the strings as they stand between JSON's quotes; usually none of them changes."""
+    joined = "".join(texts)
+    if len(encode_basestring(joined)) == len(joined) + len('""'):
+        return texts
+    return [encode_basestring(text)[1:-1] for text in texts]
 
 
 def _marks(conn: _Conn, table: JournalTable, name: str = "marks") -> list[TupleRow]:
@@ -175,6 +182,8 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             params["ids"] = _array(params["ids"])
         with self._session() as conn, conn.transaction(), ServerCursor(conn, "listing") as cursor:
             conn.execute("SET LOCAL cursor_tuple_fraction = 1")  # plan for all rows
+            if name == "rows_by_id":  # else each block of ids may scan a table of a million rows
+                conn.execute("SET LOCAL enable_seqscan = off")
             cursor.execute(self._statement(name), params)
             while block := cursor.fetchmany(BLOCK_ROWS):
                 for row in block:
@@ -235,12 +244,13 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
     ) -> list[str]:
         """See `row_digest` in `source.sql`. A wrong digest only keeps its row in the table."""
         codec = self._codec or "utf-8"
-        pairs = zip(map(encode_basestring, event_ids), map(encode_basestring, ids), strict=True)
-        names = [f"[{event_id}, {id_}]".encode(codec, "replace") for event_id, id_ in pairs]
         stored = [payload or b"" for payload in payloads]
         if codec != "utf-8" and not self._layout.binary:
             stored = [data.decode(errors="replace").encode(codec, "replace") for data in stored]
-        return [sha256(data).hexdigest()[:32] for data in map(add, names, stored, strict=True)]
+        return [
+            sha256(f'["{event_id}", "{id_}"]'.encode(codec, "replace") + data).hexdigest()[:32]
+            for event_id, id_, data in zip(_escaped(event_ids), _escaped(ids), stored, strict=True)
+        ]
 
     def _indexed_ids(self) -> re.Pattern[str] | None:
         kind, has_index = self._column_type(self._layout.identity)
