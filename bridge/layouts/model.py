@@ -225,6 +225,11 @@ class Layout:
         return tuple(dict.fromkeys(name for name in named if name is not None))
 
     @property
+    def paths(self) -> list[str]:
+        """The `references` that are paths into JSON."""
+        return [name for name in self.references if reference(name).members]
+
+    @property
     def names(self) -> tuple[str, ...]:
         """The table's distinct columns that are read, except `binary_payload`."""
         columns = (reference(name).column for name in self.references)

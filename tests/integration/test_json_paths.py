@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.integration.outbox_stage import OutboxStage
+from tests.waiting import wait_until
 
 _COLUMNS = {
     "persistence_id": 'body."head"."order.id"',
@@ -61,6 +62,20 @@ def test_on_postgresql(ordering, kind, tmp_path, database_url, kafka, app):
     assert stage.bridge.verify()["coverage"]["compared"] == 6
     stage.bridge.call("uninstall", "--drop-events")
     assert stage.sql("SELECT proname FROM pg_proc WHERE proname LIKE 'bridge%'") == []
+
+
+def test_postgresql_follows_each_path_of_a_logged_row_once(tmp_path, database_url, kafka, app):
+    stage = OutboxStage(tmp_path, database_url, kafka.bootstrap_servers, app)
+    stage.create_outbox()
+    stage.sql(f"ALTER DATABASE {stage.engine.url.database} SET track_functions = 'pl'")
+    stage.configure(columns={"persistence_id": 'payload."n"'})
+    stage.bridge.call("init")
+    stage.write("key", 1, 2, 3)
+    stage.drain()
+
+    assert list(stage.values()) == ["1", "2", "3"]
+    calls = "SELECT calls FROM pg_stat_user_functions WHERE funcname = 'bridge_json_member'"
+    assert wait_until(lambda: stage.sql(calls), 30, "the relay's session has ended") == [(3,)]
 
 
 def test_on_sqlite(tmp_path, kafka, app):

@@ -122,11 +122,6 @@ class RowExpressions:
             hidden = fragment("member_with_hidden_numbers", document=hidden, path=path, mark=mark)
         return fragment("exact_member", text=text, plain=plain, hidden=hidden, mark=mark)
 
-    @property
-    def paths(self) -> list[str]:
-        """The layout's references that are paths into JSON."""
-        return [name for name in self._layout.references if reference(name).members]
-
     def text(self, name: str | None) -> str:
         """Return a column as a string; NULL for no column."""
         if name is None:

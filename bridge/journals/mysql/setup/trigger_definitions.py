@@ -88,7 +88,7 @@ def _insert_body(
     layout: Layout, columns: Mapping[str, MysqlColumn], collation: str, *, notes_repeats: bool
 ) -> str:
     plain = RowExpressions(layout, columns, "NEW")
-    variables = {path: f"bridge_path_{n}" for n, path in enumerate(plain.paths)}
+    variables = {path: f"bridge_path_{n}" for n, path in enumerate(layout.paths)}
     row = RowExpressions(layout, columns, "NEW", known=variables)
     copy = _copy(layout, row, collation, _note_repeat(row) if notes_repeats else "BEGIN END")
     if not variables:

@@ -163,8 +163,19 @@ def logged_source(table: JournalTable, raw: str) -> sql.Composable:
     if table.layout.is_own:
         source = _fill("own_source", journal=here, usable_id=usable_id("raw.persistence_id"))
     else:
-        source = _source(table, table.layout, here, _LOCATION)
+        source = _with_paths_once(table, _source(table, table.layout, here, _LOCATION), here)
+    source = _fill("evaluated_once", columns="*", rows=source)
     return sql.SQL(source.replace("%", "%%").replace(here, raw))
+
+
+def _with_paths_once(table: JournalTable, source: str, rows: str) -> str:
+    """Make each path a column of `rows`: otherwise each of its mentions parses the JSON again."""
+    columns = ["*"]
+    for number, path in enumerate(table.layout.paths):
+        followed, name = _dialect(table.home).value("raw", path), f"bridge_path_{number}"
+        columns.append(f"{followed} AS {name}")
+        source = source.replace(followed, f"raw.{name}")
+    return source.replace(rows, _fill("evaluated_once", columns=", ".join(columns), rows=rows))
 
 
 def marked_source(table: JournalTable) -> sql.Composable:

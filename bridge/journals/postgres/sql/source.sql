@@ -4,6 +4,10 @@
 -- name: source
 (SELECT {columns} FROM {raw} AS raw WHERE {wanted})
 
+-- name: evaluated_once
+-- OFFSET keeps the planner from inlining the columns. It still leaves out those that are not used.
+(SELECT {columns} FROM {rows} AS raw OFFSET 0)
+
 -- name: optional
 -- An unqualified name means the column of the table in {source} if it has one, and NULL otherwise.
 (SELECT present.* FROM (SELECT NULL::bytea AS {column}) AS absent, LATERAL {source} AS present)

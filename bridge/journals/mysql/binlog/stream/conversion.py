@@ -199,7 +199,8 @@ class RowEvaluator:
         except TooDeepError:
             if len(sent) > 1:
                 return [self._select([value], kinds, is_copied=is_copied)[0] for value in sent]
-        unparsed = [path for path in row.paths if self._is_too_deep(row.column(path), source)]
+        paths = self._layout.paths
+        unparsed = [path for path in paths if self._is_too_deep(row.column(path), source)]
         return self._evaluate(expressions(unparsed), source, is_copied=is_copied)
 
     def _is_too_deep(self, value: str, source: str) -> bool:
