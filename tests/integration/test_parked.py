@@ -99,6 +99,8 @@ def test_an_oversize_event_parks_only_its_own_entity(
         narrow.append(further)
         narrow.wait_for([*large, *later, *further])
         relay.check_alive()
+    logged = [json.loads(line) for line in relay.printed().splitlines() if '"parked"' in line]
+    assert (logged[0]["level"], logged[-1]["level"]) == ("warning", "info")
     assert _counts(narrow) == {}
     narrow.judge()
     assert _dlq(narrow, "replay", "--all") == "journal orders: nothing is parked\n"

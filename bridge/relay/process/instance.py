@@ -390,7 +390,7 @@ class RelayInstance:
         times = 1 if before is None or run.published else before.times + 1
         retry_in_ms = (_RETRY if needs_operator(error) else _OUTAGE_RETRY).delay_ms(times)
         if isinstance(error, FencedError) and shard not in self._membership.assigned:
-            _log.warning("gave_way", shard=shard, reason=error.what)
+            _log.info("gave_way", shard=shard, reason=error.what)
             return
         # While another shard runs, the relay does not exit, and this line is all that it says.
         self._complete_hint(error)

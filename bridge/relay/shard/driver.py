@@ -31,7 +31,7 @@ from bridge.core.relay.effects import (
 )
 from bridge.core.relay.machine import Phase, RelayMachine
 from bridge.drivers.failures import DeadlockError
-from bridge.errors import BridgeError, UnavailableError, shortened
+from bridge.errors import BridgeError, FencedError, UnavailableError, shortened
 from bridge.journals.shared.restores.witness import NO_TIMELINE
 from bridge.kafka.acl.errors import is_acl_missing_at_start
 from bridge.logs import get_logger
@@ -284,7 +284,9 @@ class RelayDriver:
             self._log.info("throttled", error=error.what, hint="smaller transactions follow")
             self.report = replace(self.report, proven=False)
         else:
-            self._log.warning(
+            # A rebalance ends a shard so. The relay reports it if the shard is still assigned.
+            gives_way = failure.verdict is Verdict.STOP and isinstance(error, FencedError)
+            (self._log.info if gives_way else self._log.warning)(
                 "failed", during=type(effect).__name__, verdict=failure.verdict.name,
                 code=error.code, error=error.what,
             )  # fmt: skip
@@ -384,12 +386,11 @@ class RelayDriver:
 
     def _report_parked(self) -> None:
         accumulator = self._machine.accumulator
-        if accumulator.parking_counts != self._reported_parking_counts:
-            self._reported_parking_counts = accumulator.parking_counts
-            parked, released = accumulator.parking_counts
-            self._log.warning(
-                "parked", events=parked, releases=released, entities_waiting=len(accumulator.parked)
-            )
+        before, now = self._reported_parking_counts, accumulator.parking_counts
+        if now != before:
+            self._reported_parking_counts, waiting = now, len(accumulator.parked)
+            log = self._log.warning if now.parked > before.parked else self._log.info
+            log("parked", events=now.parked, releases=now.released, entities_waiting=waiting)
 
     def _alarm_if_fenced_often(self, failure: Failed) -> None:
         if failure.verdict is not Verdict.FENCED:

@@ -9,9 +9,20 @@ import pytest
 
 from bridge.core.model.gtids import NO_GTIDS
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, SequencePosition
-from bridge.core.relay.effects import AttachJournal, ReaderEffect, ReadPage, Stop, WaitUntil
+from bridge.core.relay.effects import (
+    AttachJournal,
+    Failed,
+    OpenPublisher,
+    ReaderEffect,
+    ReadPage,
+    Stop,
+    Verdict,
+    WaitUntil,
+)
+from bridge.errors import FencedError
 from bridge.relay.shard.driver import RelayDriver
 from bridge.relay.shard.runtime import ThreadRuntime
+from tests.logs.capture import capture_logs
 from tests.waiting import wait_until
 
 _LATER_MS = 600_000.0
@@ -77,6 +88,18 @@ def test_a_stop_wakes_a_reader_that_waits_for_rows() -> None:
     driver.stop()
     thread.join(60)
     assert not thread.is_alive()
+
+
+@pytest.mark.parametrize(
+    ("verdict", "level"), [(Verdict.STOP, "info"), (Verdict.FENCED, "warning")]
+)
+def test_only_a_fence_that_no_rebalance_explains_is_a_warning(verdict: Verdict, level: str) -> None:
+    machine = Mock(next_effect=Mock(side_effect=[OpenPublisher(1), Stop(None)]))
+    machine.stats.rows = 0
+    publisher = Mock(perform=Mock(return_value=Failed(verdict, FencedError("taken over"))))
+    with capture_logs() as logs:
+        RelayDriver(machine, Mock(), publisher, _Runtime()).run()
+    assert [line["log_level"] for line in logs if line["event"] == "failed"] == [level]
 
 
 def test_a_page_that_does_not_come_is_no_progress() -> None:
