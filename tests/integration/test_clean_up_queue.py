@@ -92,6 +92,19 @@ def test_the_entries_of_a_backlog_share_bundles(stage):
     _assert_entries_equal_records(stage, 2_500)
 
 
+def test_postgresql_finds_a_round_of_rows_without_a_scan(tmp_path, database_url, kafka, app):
+    stage = OutboxStage(tmp_path, database_url, kafka.bootstrap_servers, app)
+    stage.create_outbox()
+    _install(stage)
+    rows = "SELECT gen_random_uuid(), 'a', 'k', 'T', '1' FROM generate_series(1, 5000)"
+    stage.sql(f"INSERT INTO outbox {rows}", "ANALYZE outbox")
+    ids = [id_ for (id_,) in stage.sql("SELECT id::text FROM outbox LIMIT 2000")]
+    with table_of(stage) as table, closing(table.rows_with_ids(ids)) as found:
+        assert next(found).event_id in ids
+        scans = "SELECT seq_scan FROM pg_stat_xact_user_tables WHERE relname = 'outbox'"
+        assert table._connected().execute(scans).fetchall() == [(0,)]
+
+
 def _polled(stage, **journal):
     outbox = PolledOutbox(stage.bridge.config.parent, stage.url, stage.servers, stage.app)
     outbox.configure_for(log=True, **journal)

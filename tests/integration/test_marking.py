@@ -9,6 +9,7 @@ from tests.integration.administration import Administrator
 from tests.integration.cleaning import clean_up, release_read_log, table_of
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
 from tests.logs.capture import capture_logs
+from tests.ops.cut_over.outbox import delete_records
 
 
 @pytest.fixture(params=DATABASES)
@@ -30,6 +31,7 @@ def test_published_rows_are_marked_raise_no_alarm_and_no_poller_sends_them_again
     other = f"{outbox.topic}.billing"
     outbox.configure_for(log=True, mark_sent=True, topics={"exclude": [other]})
     outbox.bridge.call("init")
+    assert "no row changed, none kept" in outbox.bridge.call("status")
     outbox.add("a", "b")
     outbox.add("filtered", topic=other)
     outbox.drain()
@@ -76,6 +78,41 @@ def test_a_replay_has_the_rows_that_the_relay_has_marked(outbox):
     assert sorted(record.key for record in replayed) == [b"a", b"b", b"last"]
 
 
+@pytest.mark.sampled
+def test_a_row_that_the_relay_has_marked_is_not_taken_for_an_older_one_of_the_poller(outbox):
+    outbox.configure_for(log=True, mark_sent=True)
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.add("a", topic=(expiring := f"{outbox.topic}.billing"))
+    outbox.drain()
+    assert _unmarked(outbox) == []
+    for partition in range(4):
+        delete_records(outbox.servers, expiring, partition, -1)
+
+    again = ("replay", "--to", f"{outbox.app}--again", "--include-sent")
+    refused = outbox.bridge.end_of_call(*again)
+    assert (refused.code, "['a']" in refused.err) == (6, True)
+
+
+@pytest.mark.sampled
+def test_going_back_repeats_only_unmarked_rows_and_a_second_hand_over_loses_none(outbox):
+    outbox.configure_for(log=True, mark_sent=True)
+    outbox.bridge.call("init")
+    outbox.add("a", "b")
+    outbox.drain()
+    assert _unmarked(outbox) == []  # and `last` is published, but has no mark yet
+    outbox.add("a")
+    outbox.bridge.call("uninstall", "--drop-events")
+    outbox.poll(outbox.producer(partitioner="murmur2_random"))
+
+    outbox.add("b")
+    outbox.bridge.call("init")
+    outbox.bridge.call("cursors", "reanchor", "--yes")
+    outbox.add("a")
+    assert outbox.bridge.end_of_call("relay", "--until-caught-up").code == 0
+    assert outbox.consumed() == outbox.written | {"last": [0, 0]}
+
+
 @pytest.mark.parametrize(
     ("column", "kind", "sent", "expected"),
     [
@@ -99,6 +136,29 @@ def test_the_mark_fits_its_column(outbox, column, kind, sent, expected):
         assert table.mark(list(table.old_rows(10))) == 1
         assert (table.marks().sent, list(table.old_rows(10))) == (1, [])
     assert outbox.sql(f"SELECT count(*) FROM outbox WHERE {expected}") == [(1,)]
+
+
+@pytest.mark.parametrize(
+    ("column", "kind", "earlier", "expected"),
+    [
+        ("sent", "bigint", "1700000000000", "sent BETWEEN 17e11 AND 1e13"),
+        ("sent_on", "bigint", "1700000000", "sent_on BETWEEN 17e8 AND 1e10"),
+        ("sent_on", "bigint", "1700000000000000", "sent_on BETWEEN 17e14 AND 1e16"),
+        ("sent_on", "int", "1", "sent_on = 1"),
+        ("sent", "varchar(40)", "true", "sent = 'true'"),
+        ("sent", "varchar(40)", "2024-01-01T00:00:00Z", "sent LIKE '2%T%'"),
+    ],
+)
+@pytest.mark.sampled
+def test_the_mark_is_like_those_of_the_poller(outbox, column, kind, earlier, expected):
+    outbox.sql(f"ALTER TABLE outbox ADD {column} {kind}")
+    outbox.add("by the poller", "a")
+    outbox.sql(f"UPDATE outbox SET {column} = '{earlier}' WHERE id = 1")
+    outbox.configure_for(log=True, mark_sent=True, columns={"sent": column})
+    outbox.bridge.call("init")
+    with table_of(outbox) as table:
+        assert table.mark(list(table.old_rows(10))) == 1
+    assert outbox.sql(f"SELECT count(*) FROM outbox WHERE {expected}") == [(2,)]
 
 
 @pytest.mark.parametrize("kind", ["varchar(3)", "enum"])

@@ -2,7 +2,7 @@
 
 import re
 from datetime import UTC, datetime
-from typing import Literal, assert_never
+from typing import Final, Literal
 
 from bridge.errors import SetupError
 from bridge.layouts import Layout
@@ -13,33 +13,40 @@ __all__ = ["MarkKind", "mark_value", "unfit_mark"]
 MarkKind = Literal["flag", "int", "bigint", "local_time", "utc_time", "text"]
 """The type of the mark's column. An integer that is too small for a time is a flag."""
 
+_USUAL_TIMES: Final = {"int": "1000000000", "bigint": "1000000000000", "text": "2000-01-01"}
+"""An example for each type: seconds, milliseconds, and ISO 8601."""
 
-def mark_value(layout: Layout, kind: MarkKind, now_ms: int) -> str:
+_EPOCH_TIME: Final = re.compile("[0-9]{10}(?:[0-9]{3}){0,3}(?![0-9])")
+"""In seconds, or in thousandths of them down to nanoseconds."""
+
+_MS_DIGITS: Final = 13
+
+
+def mark_value(layout: Layout, kind: MarkKind, earlier: str | None, now_ms: int) -> str:
     """Return the text of a value that `Layout.sent` matches.
 
-    A number or a string may be a flag or a time. Only the column's name shows which.
+    Args:
+        earlier: any mark that the table has. It shows whether a number or a string is a flag or a
+            time, and in which unit. Without one, only the column's name does.
     """
     if layout.sent is None:
         raise ValueError("the layout has no mark")
     if layout.sent.values:
         return layout.sent.values[0]
-    is_time = re.search(f"{WHEN}$", layout.sent.column, re.IGNORECASE)
     now = datetime.fromtimestamp(now_ms / 1_000, UTC)
-    match kind:
-        case "flag":
-            return "1"
-        case "int":
-            return str(now_ms // 1_000) if is_time else "1"
-        case "bigint":
-            return str(now_ms) if is_time else "1"
-        case "text":
-            return now.isoformat(timespec="milliseconds") if is_time else "1"
-        case "local_time" | "utc_time":  # bridge's sessions are in UTC
-            if kind == "local_time" and layout.timezone:
-                now = now.astimezone(layout.timezone)
-            return now.replace(tzinfo=None).isoformat(" ", "milliseconds")
-        case _:
-            assert_never(kind)
+    if kind in ("local_time", "utc_time"):  # bridge's sessions are in UTC
+        if kind == "local_time" and layout.timezone:
+            now = now.astimezone(layout.timezone)
+        return now.replace(tzinfo=None).isoformat(" ", "milliseconds")
+    if kind == "flag":
+        return "1"
+
+    if earlier is None:
+        is_time = re.search(f"{WHEN}$", layout.sent.column, re.IGNORECASE)
+        earlier = _USUAL_TIMES[kind] if is_time else "1"
+    if epoch := _EPOCH_TIME.match(earlier):
+        return str(now_ms * 10 ** len(epoch[0]) // 10**_MS_DIGITS)
+    return now.isoformat(timespec="milliseconds") if "-" in earlier else earlier
 
 
 def unfit_mark(table: str, layout: Layout, value: object) -> SetupError:

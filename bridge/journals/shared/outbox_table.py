@@ -93,6 +93,7 @@ class SqlOutboxTable[Handle: Closeable](LazyConnection[Handle], OutboxTable):
         self._id_header = reference(layout.identity or "").header
         self._age_ms = age_ms
         self._reads_log = reads_log
+        self._earlier_mark: str | None = None
 
     def noted_marks(self) -> str | None:
         with self._session() as conn:
@@ -145,7 +146,9 @@ class SqlOutboxTable[Handle: Closeable](LazyConnection[Handle], OutboxTable):
         return self._change("delete", rows)
 
     def mark(self, rows: Sequence[OldRow]) -> int | None:
-        value = mark_value(self._layout, self._mark_kind(), wall_clock_ms())
+        if rows and self._earlier_mark is None:
+            self._earlier_mark = next((mark for (mark,) in self._rows("any_mark")), None)
+        value = mark_value(self._layout, self._mark_kind(), self._earlier_mark, wall_clock_ms())
         return self._change("mark", rows, mark=value)
 
     def listed_after(self, entry: str, number: int, limit: int) -> Sequence[tuple[str, int]]:

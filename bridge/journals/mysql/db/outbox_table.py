@@ -339,6 +339,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             "time": row.event_time,
             "id_column": row.column(layout.identity or ""),
             "mark_column": row.column(layout.sent.column if layout.sent else ""),
+            "mark": row.sent_mark,
             "is_old": self._is_old(row),
             "time_column": f"raw.{quoted(reference(self._table.layout.timestamp or '').column)}",
             "collation": exact_collation(session),

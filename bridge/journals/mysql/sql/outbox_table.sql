@@ -44,6 +44,9 @@ SELECT COUNT(IF(is_sent, 1, NULL)), COUNT(IF(is_sent, NULL, 1)),
 FROM (SELECT {is_sent} AS is_sent, {moment} AS moment, {mark} AS mark
       FROM {journal_table} AS raw) AS marked
 
+-- name: any_mark
+SELECT {mark} FROM {journal_table} AS raw WHERE {is_sent} LIMIT 1
+
 -- name: overtaken
 SELECT CONVERT({id} USING binary), CONVERT({tags} USING binary) FROM {journal_table} AS raw
 GROUP BY 1, 2 HAVING MAX(IF({is_sent}, {moment}, NULL)) > MIN(IF({is_sent}, NULL, {moment}))

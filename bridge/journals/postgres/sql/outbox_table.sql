@@ -37,6 +37,9 @@ SELECT count(*) FILTER (WHERE is_sent), count(*) FILTER (WHERE NOT is_sent),
 FROM (SELECT {is_sent} AS is_sent, {moment} AS moment, {mark}::text COLLATE "C" AS mark
       FROM {rows} AS raw) AS marked
 
+-- name: any_mark
+SELECT raw.{mark_column}::text FROM {journal} AS raw WHERE {is_sent} LIMIT 1
+
 -- name: overtaken
 SELECT {id}, {tags} FROM {rows} AS raw GROUP BY 1, 2
 HAVING max({moment}) FILTER (WHERE {is_sent}) > min({moment}) FILTER (WHERE NOT {is_sent})
