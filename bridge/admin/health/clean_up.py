@@ -26,6 +26,6 @@ def clean_up_text(report: CleanUpReport, now_ms: int) -> str:
     at_ms = report.succeeded_at_ms
     success = f"last success {age((now_ms - at_ms) / 1000)} ago" if at_ms else "no success yet"
     error = f"; {report.error} → {report.hint}" if report.error else ""
-    done = [f"{report.deleted:,} rows deleted"] if report.deleted or not report.marked else []
-    done += [f"{report.marked:,} rows marked"] if report.marked else []
-    return f"{', '.join(done)}, {kept}, {success}{error}"
+    counts = {"deleted": report.deleted, "marked": report.marked}
+    done = ", ".join(f"{count:,} rows {how}" for how, count in counts.items() if count)
+    return f"{done or 'no row changed'}, {kept}, {success}{error}"

@@ -223,4 +223,5 @@ def _blocker_text(blocker: Blocker) -> str:
         "age unknown: grant pg_monitor" if blocker.age_s is None else f"for {age(blocker.age_s)}",
     ]
     details = ", ".join(part for part in known if part)
-    return f"transaction {blocker.transaction}, {whose} ({details}): its rows wait until it ends"
+    what = f"transaction {blocker.transaction}, {whose} ({details})"
+    return f"{what}: if it has written events, they wait until it ends"
