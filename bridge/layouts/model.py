@@ -9,6 +9,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import tzinfo
+from functools import lru_cache
 from typing import Literal
 
 from bridge.layouts.references import SCHEMA, TABLE, placed_name, reference
@@ -102,7 +103,13 @@ class SentMark:
     def matches(self, value: object) -> bool:
         """Return whether a column's text, in a string or in bytes, or its integer is the mark."""
         text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
-        return value is not None and bool(re.match(self.pattern, text))
+        return value is not None and _is_mark(self, text)
+
+
+@lru_cache
+def _is_mark(mark: SentMark, text: str) -> bool:
+    """Each logged row is tested, and nearly all have the column's default."""
+    return bool(re.match(mark.pattern, text))
 
 
 @dataclass(frozen=True, slots=True)
