@@ -126,6 +126,7 @@ class SqlOutboxTable[Handle: Closeable](LazyConnection[Handle], OutboxTable):
         return bool(self._age_ms and self._rows("row_without_time"))
 
     def old_rows(self, limit: int) -> Iterator[OldRow]:
+        self._forget_catalog()
         name = "old_logged_rows" if self._reads_log else "old_copied_rows"
         return self._old_rows(self._listing(name, **self._parameters(), limit=limit))
 
@@ -213,6 +214,10 @@ class SqlOutboxTable[Handle: Closeable](LazyConnection[Handle], OutboxTable):
     @abstractmethod
     def _indexed_ids(self) -> re.Pattern[str] | None:
         """Return the event ids that `rows_by_id` finds by an index; None without an index."""
+
+    @abstractmethod
+    def _forget_catalog(self) -> None:
+        """Drop what is known of the columns. Asking in each round would cost more than its rows."""
 
     @abstractmethod
     def _mark_kind(self) -> MarkKind:

@@ -404,7 +404,7 @@ def test_cursors_that_stand_still_are_read_ever_less_often(monkeypatch):
     monkeypatch.setattr(schedule, "BUSY_ROWS", 1)
     stage, pauses = _Stage([_row(1)]), []
     stage.table.lsn = 5
-    for _ in range(40):
+    for _ in range(60):
         pauses.append(stage.cleaner.step())
         stage.clock.now_ms += pauses[-1]
-    assert (pauses[0], pauses[-1]) == (100, schedule.POLL_MS)
+    assert (pauses[0], pauses[-1]) == (30, schedule.POLL_MS)

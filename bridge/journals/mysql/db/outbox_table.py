@@ -174,10 +174,6 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         for block in session.blocks(query, EVENT_ROWS, {}):
             yield [whole_row(_with_texts(raw), make, max_bytes) for raw in block]
 
-    def old_rows(self, limit: int) -> Iterator[OldRow]:
-        self._forget_catalog()
-        return super().old_rows(limit)
-
     def _listing(self, name: str, **params: Any) -> Iterator[Sequence[Any]]:
         if name == "rows_by_id":
             params["ids"] = self._id_values(params["ids"])

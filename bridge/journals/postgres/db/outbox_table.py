@@ -150,6 +150,7 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
         age_ms, reads_log = table.delete_after_ms or 0, table.reader is not None
         self._codec: str | None = None
         self._statements: dict[str, str] = {}
+        self._column_types: dict[str | None, TupleRow] = {}
         own, installed = self._states
         super().__init__(own, installed, table.layout, age_ms, reads_log=reads_log)
 
@@ -262,8 +263,13 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
 
     def _column_type(self, column: str | None) -> TupleRow:
         """Return a column's type, and whether it has an index; a path into JSON has neither."""
-        found = self._rows("column_type", table=self._name, column=column)
-        return found[0] if found else ("", False)
+        if column not in self._column_types:
+            found = self._rows("column_type", table=self._name, column=column)
+            self._column_types[column] = found[0] if found else ("", False)
+        return self._column_types[column]
+
+    def _forget_catalog(self) -> None:
+        self._column_types.clear()
 
     @property
     def _name(self) -> str:

@@ -35,7 +35,7 @@ RETRY_MS = 600_000.0
 BUSY_ROWS = 10_000
 """A round of so many rows asks idle shards to commit, and the next one follows at once."""
 
-_HURRIED_POLL_MS = 100.0
+_HURRIED_POLL_MS = 30.0
 _BACKLOG_POLL_MS = 100.0
 
 _SCAN_PAUSE = 10
