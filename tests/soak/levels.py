@@ -100,7 +100,8 @@ def _stage(servers: ExitStack, folder: Path, brokers: str, target: Any, kept_s: 
         server = resolve_mysql("mariadb", disposable=True).start(_EXPIRING_LOG)
     url, app = servers.enter_context(server).create_database(), f"{target.name}-{kept_s}s"
     (folder / app).mkdir()
-    kept = replace(target, journal=target.journal | {"delete_after_ms": 1_000 * kept_s})
+    settings = {"delete_after_ms": 1_000 * kept_s, "accept_risks": ["short-binlog"]}
+    kept = replace(target, journal=target.journal | settings)
     return open_stage(folder / app, url, brokers, app, target=kept, more=DEFAULTS)
 
 
