@@ -54,16 +54,13 @@ plugins:
 nav:
   - Overview: index.md
   - First steps:
+      - how-to/replace-poller.md
+      - production-checklist.md
+      - guarantees-in-brief.md
       - getting-started.md
       - trigger-or-log.md
-      - guarantees-in-brief.md
-      - production-checklist.md
       - demo.md
       - glossary.md
-  - Replace a poller:
-      - how-to/poller-postgresql.md
-      - how-to/poller-mysql.md
-      - how-to/poller-last-id.md
   - Concepts:
       - guarantees.md
       - Garantien (deutsch): guarantees.de.md
@@ -115,6 +112,7 @@ nav:
       - operations/failover.md
       - operations/recover.md
       - operations/poller.md
+      - how-to/poller-last-id.md
       - operations/cut-over.md
       - operations/upgrade.md
   - Reference:

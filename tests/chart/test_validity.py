@@ -1,6 +1,7 @@
 """Each ci/*-values.yaml lints, renders, and is valid for Kubernetes and for the operators."""
 
 import json
+import re
 import sys
 import tomllib
 
@@ -129,3 +130,19 @@ def test_the_values_in_the_manual_render(tmp_path):
     assert len(release.pods()) == 5
     for pod in release.pods():
         assert release.config_in(pod, tmp_path).app == "shop"
+
+
+def test_the_guides_values_hold_its_configuration(tmp_path):
+    page = (CHART.parents[1] / "docs" / "how-to" / "replace-poller.md").read_text()
+    configuration = code_blocks(page, "yaml")[0] + "    delete_after_ms: 604800000\n"
+    (tmp_path / "bridge.yaml").write_text(configuration)
+    (write_values,) = re.findall(r"(?ms)^cat > values.yaml .*?^END$", page)
+    run("bash", "-c", f"cd '{tmp_path}'\n{write_values}")
+    monitoring = "\n".join(re.findall(r"`(\w+: \{enabled: true\})`", page))
+    yaml = YAML(typ="safe")
+    release = Release(None, yaml.load((tmp_path / "values.yaml").read_text() + monitoring))
+    (rendered,) = release.one("ConfigMap")["data"].values()
+    assert yaml.load(rendered)["journals"] == yaml.load(configuration)["journals"]
+    assert release.one("Deployment")["spec"]["replicas"] == 2
+    assert release.one("PodMonitor")
+    assert release.one("PrometheusRule")

@@ -4,6 +4,8 @@ import copy
 import http.client
 import json
 import re
+import sys
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import psycopg
@@ -280,6 +282,43 @@ def _commands(page, word):
     return block.replace("\\\n", " ").splitlines()
 
 
+@pytest.mark.parametrize(
+    ("page", "earlier_steps"),
+    [
+        ("README.md", ""),
+        (
+            "docs/how-to/replace-poller.md",
+            'bridge discover "$DATABASE_URL" --bootstrap-servers kafka:9092 --app shop'
+            " > bridge.yaml; bridge init",
+        ),
+    ],
+    ids=["readme", "guide"],
+)
+def test_the_page_deploys_relays_for_an_outbox_table(
+    app, namespace, database_url, pod_database, pod_brokers, kafka, tmp_path, page, earlier_steps
+):
+    (table,) = code_blocks((CHART.parents[1] / "README.md").read_text(), "sql")
+    execute(database_url, table.replace("'orders'", f"'{app}.orders'"))
+    set_password(database_url, "postgres", "owner")
+    _build_the_image, *deployment = _commands(page, "helm install")
+    script = "\n".join([earlier_steps, *deployment]).replace("registry.example.com/", "")
+    script = script.replace("kafka:9092", pod_brokers).replace("--app shop", f"--app {app}")
+    script = re.sub(r"\w+\.yaml", rf"{tmp_path}/\g<0>", script)
+    url = f"postgresql://postgres:owner@{pod_database}"
+    namespace.shell(
+        f"set -e; export DATABASE_URL={url} RELAY_URL={url} BRIDGE_CONFIG={tmp_path}/bridge.yaml\n"
+        f"PATH={Path(sys.executable).parent}:$PATH\n{script}"
+    )
+    pods = settled(namespace, "relay", 2).values()
+    wait_until(
+        lambda: any(f'topic="{app}.orders"' in get(pod, "/metrics")[1] for pod in pods),
+        60,
+        "the row is published",
+    )
+    assert [key for key, _ in consume(kafka.bootstrap_servers, f"{app}.orders")] == ["order-1"]
+    uninstall(namespace)
+
+
 def witnesses(url):
     """Return the tokens by which a relay recognises its database's history."""
     (schema,) = execute(url, "SELECT schemaname FROM pg_tables WHERE tablename = 'bridge_state'")[0]
@@ -298,7 +337,7 @@ def run_in_the_job(namespace, arguments):
     return output
 
 
-def test_the_readme_installs_and_the_job_reanchors_and_changes_the_routing(
+def test_the_job_reanchors_and_changes_the_routing(
     app, namespace, postgres, database_url, pod_database, pod_brokers, kafka, tmp_path, capsys
 ):
     def await_published(events, topic):
@@ -315,9 +354,16 @@ def test_the_readme_installs_and_the_job_reanchors_and_changes_the_routing(
 
     set_password(database_url, "postgres", "owner")
     namespace.create_secret("orders-db", url=f"postgresql://postgres:owner@{pod_database}")
-    install = _commands("README.md", "helm install")[-1].replace("registry.example.com/", "")
-    install = install.replace("kafka:9092", pod_brokers).replace("app=shop", f"app={app}")
-    namespace.shell(f"{install} --set config.relay.hold_retry_ms=2000")
+    config = {
+        "app": app,
+        "kafka": {"bootstrap_servers": pod_brokers},
+        "journals": {
+            "orders": {"url_file": "/etc/bridge/secrets/orders-db/url", "layout": "bridge"}
+        },
+        "relay": {"hold_retry_ms": 2000},
+    }
+    values = {"config": config, "secretMounts": ["orders-db"], "init": {"enabled": True}}
+    namespace.deploy(values, *WAIT)
     first = settled(namespace, "relay", 2)
     events = write_some("before")
     await_published(events, f"{app}.orders")

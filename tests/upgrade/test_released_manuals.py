@@ -1,6 +1,7 @@
 """The README's commands and the examples in the manual of 1.1.0 run unchanged on this code."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -8,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.docs.hand_over import Guide, either_way, follow, polled_on_mysql, polled_on_postgresql
+from tests.docs.pages import code_blocks
 from tests.upgrade.releases import RELEASES
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
@@ -44,8 +47,50 @@ def test_the_pages_and_examples_run(kafka, tmp_path):
         *tmp_path.glob("tests/docs/test_*_page.py"),
         "tests/docs/test_code_blocks.py::test_the_readme_publishes_the_record_that_it_shows",
         "tests/docs/test_code_blocks.py::test_getting_started_ends_with_the_printed_read_model",
-        "tests/docs/test_poller_pages.py",
         "tests/docs/test_shop_example.py",
         "tests/writer/test_guide.py",
         "tests/projections/test_command.py::test_it_exits_when_caught_up_or_at_a_signal",
     )
+
+
+def _guide(database):
+    command = ["git", "show", f"{RELEASES['1.1.0']}:docs/how-to/poller-{database}.md"]
+    page = subprocess.check_output(command, cwd=_ROOT, encoding="utf-8")
+    page = re.sub(r"(?m)^   (?=[^ ])", "", page)  # the blocks of a numbered list
+    table, roles, mark_all, delete_all = code_blocks(page, "sql")
+    discover, shadow, init, first_start, relay, check, *going_back = code_blocks(page, "sh")
+    list_parked, publish_the_rest, uninstall = going_back
+    return Guide(
+        table=table,
+        settings=code_blocks(page, "ini")[0],
+        roles=roles,
+        discover=discover,
+        proof=code_blocks(page, "text")[0],
+        configuration=code_blocks(page, "yaml")[0],
+        shadow=shadow,
+        init=init,
+        first_start=first_start,
+        relay=relay,
+        check=check,
+        list_parked=list_parked,
+        acknowledge="bridge acknowledge discarded",  # a step of the changelog
+        publish_the_rest=publish_the_rest,
+        mark_all=mark_all,
+        delete_all=delete_all,
+        uninstall=uninstall,
+    )
+
+
+@either_way
+def test_the_guide_for_postgresql_runs(private_postgres, kafka, app, tmp_path, log, deletes):
+    way = {"log": log, "deletes": deletes}
+    guide = _guide("postgresql")
+    guide, outbox = polled_on_postgresql(guide, private_postgres, kafka, app, tmp_path, **way)
+    follow(guide, outbox, tmp_path, **way)
+
+
+@either_way
+def test_the_guide_for_mysql_runs(private_mysql, kafka, app, tmp_path, log, deletes):
+    way = {"log": log, "deletes": deletes}
+    guide, outbox = polled_on_mysql(_guide("mysql"), private_mysql, kafka, app, tmp_path, **way)
+    follow(guide, outbox, tmp_path, **way)
