@@ -232,6 +232,20 @@ def test_the_queue_spares_the_listing_until_a_sweep_is_due():
     assert stage.rounds() == []
 
 
+@pytest.mark.parametrize(
+    ("settings", "pause_ms"), [(_SWEEPING, 80_000), (_QUEUED, schedule.QUEUE_PERIOD_MS)]
+)
+def test_a_slow_sweep_delays_the_next_round_only_without_a_queue(settings, pause_ms):
+    stage = _Stage([], settings=settings)
+
+    def scan(_limit):
+        stage.clock.now_ms += 8_000
+        return iter(())
+
+    stage.table.old_rows = scan
+    assert stage.cleaner.step() == pause_ms
+
+
 @pytest.mark.parametrize("change", [{"key": "rewritten"}, _BILLING], ids=["payload", "topic"])
 def test_an_entry_proves_no_row_that_differs_from_its_event(change):
     stage = _after_a_sweep()

@@ -196,13 +196,16 @@ class TableCleaner(PurgerThread):
     def _begin_round(self) -> float:
         table, began_ms = self._statements.table, self._schedule.now_ms()
         due = take_due(table) if self._settings.has_queue else DueEntries()
+        queue_took_ms = self._schedule.now_ms() - began_ms
         queued = [row for row in due.rows if row.is_old]
         if len(due.entries) < BUSY_ROWS and self._schedule.is_sweep_due():
             listing = self._decisions.classify(self._with_old_rows(queued))
         else:
             listing = Listing(queued, is_complete=False, is_sweep=False)
-        listed_at_ms = self._schedule.listed(began_ms)
+        listed_at_ms = self._schedule.now_ms()
         took_ms = listed_at_ms - began_ms
+        # Beside a queue, a sweep has its own pause, and must not delay the queue's next round.
+        self._schedule.listed(queue_took_ms if self._settings.has_queue else took_ms)
         if listing.is_empty:
             self._put_back(due, set())
             return self._end_round(listing, due, took_ms, has_changed=False)

@@ -84,11 +84,9 @@ class CleanUpSchedule:
 
     # --- between steps -----------------------------------------------------------------------
 
-    def listed(self, began_ms: float) -> float:
-        """Record that a listing has just ended, and return the current time."""
-        ended_ms = self.now_ms()
-        self._listing_took_ms = ended_ms - began_ms
-        return ended_ms
+    def listed(self, took_ms: float) -> None:
+        """Record the duration of the listing that every round begins with."""
+        self._listing_took_ms = took_ms
 
     @property
     def rest_ms(self) -> float:
