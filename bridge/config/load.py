@@ -85,7 +85,7 @@ def load_hosted_config(
     if problems:
         # Not chained: the validation error keeps the input, secrets included.
         raise config_error(problems)
-    return config.with_origins(origins)
+    return config.with_origins(origins, file.secret_keys - environment.origins.keys())
 
 
 def _journals_without_url(

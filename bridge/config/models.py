@@ -1,6 +1,6 @@
 """The configuration as typed, frozen values. Every public key is a field here."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Annotated, Literal
 from urllib.parse import quote
@@ -179,6 +179,7 @@ class Config(Section):
     relay: Relay = Relay()
     service: Service = Service()
     _origins: Mapping[KeyPath, str] = PrivateAttr(default_factory=dict)
+    _secret_keys: frozenset[KeyPath] = PrivateAttr(default_factory=frozenset)
 
     @model_validator(mode="before")
     @classmethod
@@ -277,10 +278,18 @@ class Config(Section):
         """Where each given key came from; a key that is absent here has its default."""
         return self._origins
 
-    def with_origins(self, origins: Mapping[KeyPath, str]) -> Config:
+    @property
+    def secret_keys(self) -> frozenset[KeyPath]:
+        """The keys whose values hold a variable with a secret's name, as ``DB_PASSWORD``."""
+        return self._secret_keys
+
+    def with_origins(
+        self, origins: Mapping[KeyPath, str], secret_keys: Iterable[KeyPath] = ()
+    ) -> Config:
         """Return a copy of the configuration that records where its values came from."""
         known = self.model_copy()
         known._origins = dict(origins)
+        known._secret_keys = frozenset(secret_keys)
         return known
 
 

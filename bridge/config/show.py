@@ -9,7 +9,6 @@ from pydantic import BaseModel, SecretStr
 
 from bridge.config.models import Config, Kafka
 from bridge.config.problems import KeyPath
-from bridge.config.variables import has_secret_variable
 from bridge.redact import MASK, redact
 
 __all__ = ["ShownValue", "as_text", "shown_values"]
@@ -39,7 +38,7 @@ def shown_values(config: Config) -> list[ShownValue]:
     shown = []
     for path, value in _leaves(config, ()):
         origin = config.origins.get(path, _DEFAULT)
-        is_misplaced_secret = has_secret_variable(origin) and MASK not in str(value)
+        is_misplaced_secret = path in config.secret_keys and MASK not in str(value)
         shown.append(ShownValue(path, MASK if is_misplaced_secret else value, origin))
     return shown
 

@@ -8,30 +8,17 @@ from collections.abc import Mapping
 from typing import Final
 from urllib.parse import quote
 
-from bridge.redact import is_secret_name
-
-__all__ = ["REFERENCE_PATTERN", "expand", "has_secret_variable", "origin_with", "referenced"]
+__all__ = ["REFERENCE_PATTERN", "expand", "referenced"]
 
 _NAME: Final = "[A-Za-z_][A-Za-z0-9_]*"
 REFERENCE_PATTERN: Final = rf"\$\{{{_NAME}\}}"
 _TOKEN: Final = re.compile(rf"(?P<escape>\$\$\{{)|\$\{{(?:(?P<name>{_NAME})\}})?")
 _ESCAPE: Final = "write $${ for a literal ${"
-_VARIABLES: Final = ", variable "
 
 
 def referenced(template: str) -> list[str]:
     """Return the names of the variables that `template` refers to."""
     return [token["name"] for token in _TOKEN.finditer(template) if token["name"]]
-
-
-def origin_with(origin: str, names: list[str]) -> str:
-    """Add to the origin of a value the variables that were expanded in it."""
-    return f"{origin}{_VARIABLES}{', '.join(names)}"
-
-
-def has_secret_variable(origin: str) -> bool:
-    """Detect a variable named like a secret (``DB_PASSWORD``) in a result of `origin_with`."""
-    return any(map(is_secret_name, origin.partition(_VARIABLES)[2].split(", ")))
 
 
 def expand(template: str, environ: Mapping[str, str], *, is_url: bool = False) -> str:

@@ -18,9 +18,9 @@ from ruamel.yaml.reader import ReaderError
 
 from bridge.config.key_paths import is_integer, type_at
 from bridge.config.problems import KeyPath, Problem
-from bridge.config.variables import expand, origin_with, referenced
+from bridge.config.variables import expand, referenced
 from bridge.documents import Budget, LimitError, check_tree, read_limited
-from bridge.redact import redact
+from bridge.redact import is_secret_name, redact
 
 __all__ = ["EXTENSION_PREFIX", "Source", "parse_documents", "parse_value", "read_yaml"]
 
@@ -40,6 +40,7 @@ class Source:
 
     Attributes:
         variables: names of the environment variables that its values refer to.
+        secret_keys: the keys whose values hold a variable with a secret's name, as ``DB_PASSWORD``.
         unexpanded: values whose variables could not be expanded; an override makes that harmless.
     """
 
@@ -49,6 +50,7 @@ class Source:
         self.origins: dict[KeyPath, str] = {}
         self.problems: list[Problem] = []
         self.variables: set[str] = set()
+        self.secret_keys: set[KeyPath] = set()
         self.unexpanded: list[Problem] = []
 
     def line(self, number: int) -> str:
@@ -256,7 +258,9 @@ class _Reader:
             source.unexpanded.append(Problem(str(error), path, origin))
             return template
         if names:
-            source.origins[path] = origin_with(origin, names)
+            source.origins[path] = f"{origin}, variable {', '.join(names)}"
+        if any(map(is_secret_name, names)):
+            source.secret_keys.add(path)
         # The key decides the type, never the content: a password of digits stays a string.
         return int(text) if is_integer(type_at(path)) and _INTEGER.fullmatch(text) else text
 

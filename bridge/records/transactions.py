@@ -130,8 +130,9 @@ class TransactionRecords(Iterable[OutboundRecord]):
         without_header = set(self.beginning)
         while without_header:
             record = next(records)
-            if record[:2] in without_header:
-                without_header.remove(record[:2])
+            partition = record.topic, record.partition
+            if partition in without_header:
+                without_header.remove(partition)
                 record = record._replace(headers=[*record.headers, self.header])
             yield record
         yield from records

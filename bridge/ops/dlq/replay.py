@@ -75,8 +75,7 @@ def release(
             break
     late = "no relay has responded yet; the request stays pending until a relay runs"
     return {
-        request: late if request.key in waiting else _reason(ledger, request)
-        for request in requests
+        entity: late if entity.key in waiting else _reason(ledger, entity) for entity in targets
     }
 
 

@@ -61,17 +61,25 @@ class LateRecordFilter:
         Raises:
             BridgeError: a partition cannot be read up to the shard's last record.
         """
-        late = defaultdict[PartitionId, set[bytes]](set)
-        for step in steps if self._scope.compacted else ():
-            for record in step.row.records if isinstance(step.row, EncodedRow) else ():
-                if self._may_be_superseded(record):
-                    late[record[:2]].add(record.key)
-        if not late:
+        if not self._scope.compacted:
+            return steps
+        late_keys = self._late_keys(steps)
+        if not late_keys:
             return steps
         last: _Numbers = {}
-        for tp, keys in late.items():
+        for tp, keys in late_keys.items():
             last |= self._last_numbers(tp, keys)
         return [self._filtered(step, last) for step in steps]
+
+    def _late_keys(self, steps: _Steps) -> Mapping[PartitionId, set[bytes]]:
+        """Return the keys of the late records for each partition of a compacted topic."""
+        keys = defaultdict[PartitionId, set[bytes]](set)
+        for step in steps:
+            if not isinstance(step.row, EncodedRow):  # a block has no late record
+                continue
+            for record in filter(self._may_be_superseded, step.row.records):
+                keys[record.topic, record.partition].add(record.key)
+        return keys
 
     def _may_be_superseded(self, record: OutboundRecord) -> bool:
         return LATE_HEADER in record.headers and self._scope.is_compacted(record.topic)
@@ -79,15 +87,16 @@ class LateRecordFilter:
     def _filtered(
         self, step: BatchStep[OutboundRecord], last: _Numbers
     ) -> BatchStep[OutboundRecord]:
-        """Filter a step, and add its records to `last`. A block has no late record."""
+        """Filter a step, and add its records to `last`."""
         for row in single_rows([] if step.row is None else [step.row]):
             pid, number = row.persistence_id, row.sequence_nr
             limit, kept = max(number, self.lost.get(pid, 0)), []
             for record in row.records:
-                if self._may_be_superseded(record) and last.get(record[:3], 0) > limit:
+                key = record.topic, record.partition, record.key
+                if self._may_be_superseded(record) and last.get(key, 0) > limit:
                     _log.info("event_superseded", topic=record.topic, entity=pid, number=number)
                 else:
-                    last[record[:3]] = number
+                    last[key] = number
                     kept.append(record)
             if len(kept) < len(row.records):
                 return step._replace(row=with_records(row, tuple(kept)))
