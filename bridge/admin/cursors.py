@@ -7,6 +7,7 @@ from typing import Any
 
 from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity, furthest_behind
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
 from bridge.kafka.admin.topic_identity import require_empty_topics
@@ -104,7 +105,8 @@ def cursor_lines(found: CommittedCursor, *, by_id: bool = False) -> Iterator[tup
     yield "owner", cursor.owner
     yield "database", f"system {identity.system}, timeline {identity.timeline}"
     for topic in cursor.topics:
-        yield "topic", f"{topic.name} (id {topic.topic_id}, {topic.partitions} partitions)"
+        partitions = count_of(topic.partitions, "partition")
+        yield "topic", f"{topic.name} (id {topic.topic_id}, {partitions})"
         for before, after, offsets in topic.switches:
             at = ", ".join(f"[{partition}] {offset}" for partition, offset in offsets) or "0"
             yield "switch", f"from {before} to {after} partitions at offsets {at}"

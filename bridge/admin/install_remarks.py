@@ -1,11 +1,35 @@
-"""Describe where `bridge init` has put its objects, and what an earlier set-up has left."""
+"""What `bridge init` says: its objects, what an earlier set-up has left, and the next step."""
+
+from collections.abc import Sequence
 
 from bridge.config import Config, Journal
 from bridge.journals.ports.journal import Installer
 
-__all__ = ["other_installation", "placement"]
+__all__ = ["created_objects", "next_step", "other_installation", "placement"]
 
 _WHY_SHARED = "an older bridge installed them, or the role could not create a schema"
+
+
+def created_objects(before: Sequence[str], after: Sequence[str]) -> list[str]:
+    """Return a remark for each new object, given two results of `Installer.objects`."""
+    created = [f"created {description}" for description in after if description not in before]
+    if after and not created:
+        return ["bridge's objects existed already, and are up to date"]
+    return created
+
+
+def next_step(config: Config, name: str, relay_role: str | None) -> str:
+    """Name the commands that follow an installation."""
+    option = f" --journal {name}" if len(config.journals) > 1 else ""
+    role = f" as {relay_role}" if relay_role else ""
+    steps = [
+        f"Next, run `bridge check --connect{option}`{role}.",
+        f"If it finds no error, start `bridge relay{option}`.",
+    ]
+    if config.journals[name].replaces_poller_without_mark:
+        cut_over = f"`bridge cut-over{option}`"
+        steps.append(f"After a poller that keeps its last id or time, run {cut_over} first.")
+    return " ".join(steps)
 
 
 def other_installation(config: Config, name: str, installer: Installer) -> str | None:

@@ -2,7 +2,9 @@
 
 from collections.abc import Collection, Iterable, Sequence
 
-__all__ = ["age", "at_least", "columns", "listed", "printable"]
+from bridge.core.plurals import count_of
+
+__all__ = ["age", "columns", "listed", "printable", "row_count"]
 
 _STEPS = ((86_400, "d"), (3_600, "h"), (60, "min"))
 _LISTED = 8
@@ -45,9 +47,10 @@ def age(seconds: float) -> str:
     return f"{seconds:.1f} s"
 
 
-def at_least(count: int, limit_reached: bool) -> str:
-    """Format a count that may have been capped at a limit."""
-    return f"at least {count}" if limit_reached else str(count)
+def row_count(count: int, limit_reached: bool) -> str:
+    """Format a count of rows that may have been capped at a limit."""
+    rows = count_of(count, "row")
+    return f"at least {rows}" if limit_reached else rows
 
 
 def listed(items: Iterable[object]) -> str:

@@ -14,7 +14,7 @@ from bridge.config.validation_errors import explain
 from bridge.config.values import NAME_LENGTH_MAX
 from bridge.errors import ConfigError
 
-__all__ = ["app_name", "commented_yaml", "masked_controls", "validated"]
+__all__ = ["app_name", "commented_yaml", "masked_controls", "validated", "yaml_text"]
 
 _COMMENT_WIDTH: Final = 100
 
@@ -34,8 +34,13 @@ def validated(document: Mapping[str, Any]) -> Config:
 
 def commented_yaml(report: Mapping[str, Sequence[str]], document: Mapping[str, Any]) -> str:
     """Return a document as YAML, after a comment with the report's titles and their items."""
+    comment = "".join(f"{line}\n" for line in _comment(report))
+    return comment + yaml_text(document)
+
+
+def yaml_text(document: Mapping[str, Any]) -> str:
+    """Return a document as YAML, with its own comments and without folded lines."""
     text = StringIO()
-    text.writelines(f"{line}\n" for line in _comment(report))
     yaml = YAML()
     yaml.width = 10_000
     yaml.indent(sequence=4, offset=2)

@@ -18,6 +18,7 @@ from bridge.cli.options import (
 )
 from bridge.cli.pause import paused_for_command
 from bridge.cli.state import CliState, pass_state
+from bridge.core.plurals import count_of
 
 if TYPE_CHECKING:
     from bridge.reconcile.verdict import IfUnknown
@@ -76,9 +77,9 @@ def reshard(state: CliState, journal: str | None, shards: int, dry_run: bool) ->
     resharder = Resharder(state.config, name, shards)
     change = resharder.plan.change
     if resharder.plan.is_done:
-        click.echo(f"journal {name}: it already has {shards} shards")
+        click.echo(f"journal {name}: it already has {count_of(shards, 'shard')}")
         return
-    click.echo(f"journal {name}: from {change.before} to {change.after} shards")
+    click.echo(f"journal {name}: from {change.before} to {count_of(change.after, 'shard')}")
     if dry_run:
         left = ", ".join(str(shard) for shard in resharder.plan.unfinished)
         click.echo(f"  remaining: shards {left}; nothing was changed")
@@ -162,7 +163,8 @@ def forget_missing(state: CliState, journal: str | None, *, yes: bool) -> None:
         require_terminal()
     name = state.journal(journal)
     expirer = MissingIdExpirer(state.config, name)
-    click.echo(f"journal {name}: {max(expirer.missing.values())} ids are missing")
+    ids = count_of(max(expirer.missing.values()), "id is", "ids are")
+    click.echo(f"journal {name}: {ids} missing")
     confirm("Have all transactions that may have written to the journal ended?", yes=yes)
     with paused_for_command(state, name):
         expirer.run()

@@ -36,7 +36,7 @@ def discover(
     """Print a configuration for an existing outbox or journal.
 
     If a poller serves the table, the configuration reproduces the last records of its topics.
-    Comments in the output show that proof and mark the guesses; a sample record goes to standard
+    Comments in it mark the guesses; the proof, a sample record and all advice go to standard
     error. Passwords become variables. Only reads the database and Kafka, and joins no consumer
     group. Exits with code 3 if consumers would get other records.
     """

@@ -30,14 +30,17 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     if dry_run:
         _print_statements(installer.plan(relay_role))
         return
+    before = installer.objects()
     unchecked = install.replace_purged_start(state.config, name, installer)
     left_out = install.install_journal(state.config, name, installer, relay_role)
     unproven = install.migrate_clean_up(state.config, name)
-    click.echo(f"journal {name}: installed")
+    created = install_remarks.created_objects(before, installer.objects())
     where = install_remarks.placement(state.config.journals[name], installer)
     other = install_remarks.other_installation(state.config, name, installer)
-    for remark in filter(None, (left_out, unproven, unchecked, where, other)):
+    remarks = (*created, where, left_out, unproven, unchecked, other, "installed")
+    for remark in filter(None, remarks):
         click.echo(f"journal {name}: {remark}")
+    click.echo(install_remarks.next_step(state.config, name, relay_role))
 
 
 @click.command()

@@ -14,6 +14,7 @@ from bridge.cli.progress import StepProgress, show_catching_up
 from bridge.cli.signals import cancelled_by_sigterm
 from bridge.cli.state import CliState, pass_state
 from bridge.clock import wall_clock_ms
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError
 
 if TYPE_CHECKING:
@@ -104,9 +105,8 @@ def reset(
             topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
             starts = await asyncio.to_thread(topics.starts)
             where = " at their ends, as it has start='now'" if loaded.start == "now" else ""
-            click.echo(
-                f"projection {loaded.name}: {len(starts)} partitions would start again{where}"
-            )
+            partitions = count_of(len(starts), "partition")
+            click.echo(f"projection {loaded.name}: {partitions} would start again{where}")
             restarts.append(Restart(loaded, topics.by_tag, starts))
         confirm(yes=yes)
         await reset_together(restarts, config, keep_rows=keep_rows)
@@ -149,16 +149,20 @@ def _rebuild(
             rebuilds.append(Rebuild(loaded, config, cut, spools))
             line.clear()
             events = sum(spool.count for spool in spools.values())
-            click.echo(f"projection {loaded.name}: {events} events are applied from the journal")
+            counted = count_of(events, "event is", "events are")
+            click.echo(f"projection {loaded.name}: {counted} applied from the journal")
             if skipped := sum(spool.counts.unknown for spool in spools.values()):
-                click.echo(f"  left out: {skipped} rows whose order or identity is unknown")
+                rows = count_of(skipped, "row")
+                click.echo(f"  left out: {rows} whose order or identity is unknown")
             if unnumbered := sum(spool.counts.unreadable for spool in spools.values()):
+                rows = count_of(unnumbered, "row that was", "rows that were")
                 click.echo(
-                    f"  left out: {unnumbered} rows that were changed, bypassed the trigger, or "
-                    "were deleted meanwhile; `bridge verify` lists those that exist"
+                    f"  left out: {rows} changed or deleted meanwhile, or that bypassed "
+                    "the trigger; `bridge verify` lists those that exist"
                 )
             if deleted := sum(spool.counts.deleted for spool in spools.values()):
-                click.echo(f"  left out: {deleted} published events that match no row")
+                published = count_of(deleted, "published event")
+                click.echo(f"  left out: {published} without a matching row")
             if any(spool.counts.may_lack_more for spool in spools.values()):
                 click.echo(
                     "  not counted: deleted rows whose records have expired, or that a poller "
@@ -175,7 +179,8 @@ def _rebuild(
 
         confirm(yes=yes)
         letters = _with_stores(targets, apply)
-    click.echo(f"rebuilt, with {letters} dead letters: its workers go on from the topics")
+    counted = count_of(letters, "dead letter")
+    click.echo(f"rebuilt, with {counted}: its workers go on from the topics")
 
 
 @projection.command()

@@ -9,6 +9,7 @@ import click
 from bridge.cli.options import json_option
 from bridge.cli.projection import note_option, repair, target_argument
 from bridge.clock import wall_clock_ms
+from bridge.core.plurals import count_of
 from bridge.errors import ConfigError, OperatorError
 
 if TYPE_CHECKING:
@@ -115,7 +116,8 @@ async def _retry(repairs: Repairs, entities: Sequence[WaitingEntity]) -> None:
     for first, _ in entities:
         applied, failed = await repairs.retry(entity_of(first.event))
         rest = f"; {event_name(failed[0].event)} failed: {failed[1]}" if failed else ""
-        click.echo(printable(f"{first.event.persistence_id!r}: {applied} events applied{rest}"))
+        events = count_of(applied, "event")
+        click.echo(printable(f"{first.event.persistence_id!r}: {events} applied{rest}"))
         failures += failed is not None
     if failures:
         raise click.exceptions.Exit(OperatorError.exit_code)

@@ -10,6 +10,7 @@ from bridge.cli.options import dry_run_option, journal_option, json_option
 from bridge.cli.progress import StepProgress
 from bridge.cli.signals import DeferredInterrupt
 from bridge.cli.state import CliState, pass_state
+from bridge.core.plurals import count_of
 
 if TYPE_CHECKING:
     from bridge.reconcile.verdict import IfUnknown
@@ -19,9 +20,9 @@ __all__ = ["replay"]
 # ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
 
 _RESULTS = {
-    "dry_run": "would send {left} events to {topic}; nothing was changed",
-    "done": "sent {sent} events to {topic}",
-    "stopped": "stopped after {sent} events to {topic}; another run will not repeat them",
+    "dry_run": "would send {events} to {topic}; nothing was changed",
+    "done": "sent {events} to {topic}",
+    "stopped": "stopped after {events} to {topic}; another run will not repeat them",
 }
 
 
@@ -94,7 +95,8 @@ def replay(
         counts, has_finished = command.counts, result != "stopped"
         shown = {"journal": context.name, "topic": to, "result": result}
         shown |= counts.as_dict(has_finished=has_finished)
-        lines = [_RESULTS[result].format(**shown, left=counts.to_send)]
+        events = count_of(counts.to_send if result == "dry_run" else counts.sent, "event")
+        lines = [_RESULTS[result].format(events=events, topic=to)]
         lines += [f"  {remark}" for remark in counts.remarks(has_finished=has_finished)]
         click.echo(json.dumps(shown, indent=2) if as_json else "\n".join(lines))
     if not dry_run:

@@ -13,6 +13,7 @@ from bridge.cli.options import journal_option, json_option
 from bridge.cli.progress import StepProgress
 from bridge.cli.signals import StopRequest
 from bridge.cli.state import CliState, pass_state
+from bridge.core.plurals import count_of
 from bridge.errors import UnavailableError
 
 if TYPE_CHECKING:
@@ -141,10 +142,11 @@ def _once(
         if receipts and report.paired:
             click.echo("receipts written: `bridge status` counts any rows that still stay")
     if report.unproven:
+        rows = count_of(report.unproven, "row")
         click.echo(
-            f"{report.unproven} rows of compacted topics got no receipt, because they may be newer "
-            "than their key's record. Stop the relays and run `bridge cursors reanchor`, which "
-            "asks for your decision with --if-unknown, and lets the clean-up delete all of them",
+            f"{rows} of compacted topics got no receipt, because such a row may be newer than its "
+            "key's record. Stop the relays and run `bridge cursors reanchor`, which asks for your "
+            "decision with --if-unknown, and lets the clean-up delete all of them",
             err=True,
         )
     if report.clean:

@@ -5,6 +5,7 @@ from datetime import datetime
 from typing import Any
 
 from bridge.admin.text import columns
+from bridge.core.plurals import count_of
 from bridge.demo.counts import DeliveryCounts
 from bridge.demo.result import DemoProgress, DemoResult, ReaderResult, sums
 from bridge.demo.run import DemoOptions
@@ -43,7 +44,7 @@ def progress_text(progress: DemoProgress) -> str:
 def report_text(options: DemoOptions, result: DemoResult) -> str:
     """Format the final tables and verdict."""
     parts = [
-        f"{result.appended:,} events appended in {result.seconds:.1f} s",
+        f"{count_of(result.appended, 'event')} appended in {result.seconds:.1f} s",
         "",
         *_table(
             ("", "delivered", "lost", "duplicated", "out of order"),
@@ -119,7 +120,7 @@ def _lines_about_loss(options: DemoOptions, result: DemoResult) -> list[str]:
     if lost == 0:
         why = " under --fair" if options.fair else ""
         return [f"The usual way has lost nothing this time{why}.", ""]
-    text = f"The usual way has lost {lost:,} {'event' if lost == 1 else 'events'} ({share:.2g} %)."
+    text = f"The usual way has lost {count_of(lost, 'event')} ({share:.2g} %)."
     if options.fair:
         # The cursor breaks ties by persistence id, not by commit order.
         return [text, "Even so, events of one millisecond may be committed in another order.", ""]
@@ -152,8 +153,9 @@ def _verdict(result: DemoResult) -> list[str]:
         ]
     unexpected = result.bridge.counts.unexpected
     verified = "agrees" if result.verified else "has found differences"
+    events = count_of(unexpected, "event is", "events are")
     return [
-        f"BRIDGE VIOLATED ITS GUARANTEE. `bridge verify` {verified}; {unexpected} events are",
+        f"BRIDGE VIOLATED ITS GUARANTEE. `bridge verify` {verified}; {events}",
         "in the read model and not in the journal. Please report this with the output above.",
         "",
     ]

@@ -7,6 +7,7 @@ from typing import Any, Final
 from django.db import DatabaseError, connections
 from django.db.models import QuerySet
 
+from bridge.core.plurals import count_of
 from bridge.django import models
 from bridge.django.apps import BridgeAppConfig
 from bridge.django.dump_contents import changed_tables, contents_of, models_by_table
@@ -120,7 +121,8 @@ def _check_projection(
         elif has_offsets or table in loaded:
             found = count_rows(connections[alias], table) or 0
             if found != expected:
-                problems.append(f"{table} has {found} rows, but had {expected} at these offsets")
+                rows = count_of(found, "row")
+                problems.append(f"{table} has {rows}, but had {expected} at these offsets")
             elif found and table not in loaded:
                 problems.append(f"the rows of {table} are not from the load of the offsets")
             if found >= expected:

@@ -10,6 +10,7 @@ from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.cursor import furthest_behind
 from bridge.core.model.numbering import last_number
+from bridge.core.plurals import count_of
 from bridge.errors import BridgeError, SetupError, shortened
 from bridge.journals.ports.journal import Installer
 from bridge.journals.ports.outbox_table import Marks
@@ -110,7 +111,9 @@ def _left_out(journal: str, sent: SentMark, marks: Marks) -> str:
             code="journal-unfit",
         )
     example = f", such as those with {sent.column} {other}" if other else ""
-    return f"{marks.sent} rows are marked as sent and left out; {marks.unsent} are not{example}"
+    marked = count_of(marks.sent, "row is", "rows are")
+    unmarked = count_of(marks.unsent, "is not", "are not")
+    return f"{marked} marked as sent and left out; {unmarked}{example}"
 
 
 def _is_installed(installer: Installer) -> bool:

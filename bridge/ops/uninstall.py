@@ -14,6 +14,7 @@ from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.numbering import last_number
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import BackfillPosition, Position
+from bridge.core.plurals import count_of
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.findings import Outdated
 from bridge.journals.ports.heads import NoHeads
@@ -123,7 +124,7 @@ def _check_rows(context: JournalContext, installer: Installer) -> _RowCheck:
     except BridgeError as e:
         progress, cause = None, f" ({e.what})"
     if progress and (parked := sum(parked_range.count for parked_range in progress.parked)):
-        return _RowCheck(f"{_events(parked)} parked and not published")
+        return _RowCheck(f"{count_of(parked, 'event')} parked and not published")
     position = progress.cursor.position if progress else None
     # A lost log is no reason to refuse, as in `_lost_earlier`: no relay could publish its rows.
     with suppress(SetupError, OperatorError), closing(context.open_health()) as health:
@@ -134,7 +135,8 @@ def _check_rows(context: JournalContext, installer: Installer) -> _RowCheck:
             if _hides_progress(journal, installer, outbox):
                 return _RowCheck(unknown=_NO_CURSORS.format(cause=cause))
         if count := health.lag(position, LAG_LIMIT).rows:
-            return _RowCheck(f"it has at least {_events(count)} not known to be published{cause}")
+            events = count_of(count, "event")
+            return _RowCheck(f"it has at least {events} not known to be published{cause}")
     return _RowCheck()
 
 
@@ -193,10 +195,11 @@ def _parked_events(context: JournalContext, count: int) -> str:
     source = "whose rows the journal still has"
     if context.journal.is_outbox_from_log:
         source = "that have a complete copy there"
+    events = count_of(count, "event")
     return (
-        f"{_events(count)} parked and not published; `bridge dlq list` shows them. Their dead "
-        f"letters stay in topic {context.dead_letter_topic}. After a new `bridge init` "
-        f"and `bridge cursors reanchor`, `bridge dlq replay` publishes those {source}"
+        f"{events} parked and not published; `bridge dlq list` shows them. Their dead letters "
+        f"stay in topic {context.dead_letter_topic}. After a new `bridge init` and `bridge "
+        f"cursors reanchor`, `bridge dlq replay` publishes those {source}"
     )
 
 
@@ -227,13 +230,17 @@ def _describe(context: JournalContext, count: Callable[[JournalContext], int]) -
     if not (total := count(context)):
         return None
     if journal.ordering == "wal" and journal.is_outbox_from_log:  # the table was not searched
-        return f"{_events(total)} not known to be published, of which the table may have no row"
+        events = count_of(total, "event")
+        return f"{events} not known to be published, of which the table may have no row"
     deleted = count(_without_mark(context)) if journal.effective_layout.sent else total
-    parts = [f"the only copy of {_events(deleted)} not known to be published"] if deleted else []
+    parts = []
+    if deleted:
+        parts.append(f"the only copy of {count_of(deleted, 'event')} not known to be published")
     if total > deleted:
+        events = count_of(total - deleted, "event")
         parts.append(
-            f"{_events(total - deleted)} that bridge is not known to have published; their rows "
-            "stay in the table, but are marked as sent, so a new installation leaves them out"
+            f"{events} that bridge is not known to have published; their rows stay in the table, "
+            "but are marked as sent, so a new installation leaves them out"
         )
     return ", and ".join(parts)
 
@@ -265,9 +272,10 @@ def _lost_from_backfill(context: JournalContext, installer: Installer) -> str | 
         return f"rows that `bridge init` listed for the backfill cannot be counted ({e.what})"
     if not count:
         return None
+    events = count_of(count, "event")
     return (
-        f"the backfill had {_events(count)} not known to be published, whose rows were deleted or "
-        "changed after `bridge init`"
+        f"the backfill had {events} not known to be published, whose rows were deleted or changed "
+        "after `bridge init`"
     )
 
 
@@ -298,7 +306,8 @@ def _at_risk(context: JournalContext, installer: Installer) -> str | None:
         progress = _progress(context)
         return _describe(context, partial(_only_copies, progress=progress))
     except BridgeError as e:
-        return f"{_events(count)} that may be unpublished, and that the table may lack ({e.what})"
+        events = count_of(count, "event")
+        return f"{events} that may be unpublished, and that the table may lack ({e.what})"
 
 
 def _only_copies(context: JournalContext, progress: JournalProgress | None) -> int:
@@ -346,7 +355,3 @@ def _may_hold_events(context: JournalContext, installer: Installer) -> bool:
 
 def _has_slot(objects: Sequence[str]) -> bool:
     return any(description.startswith("replication slot ") for description in objects)
-
-
-def _events(count: int) -> str:
-    return "1 event" if count == 1 else f"{count} events"

@@ -30,6 +30,7 @@ from bridge.core.model.rows import (
     persistence_id_text,
 )
 from bridge.core.model.sharding import Shard
+from bridge.core.plurals import count_of
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.consume.ranges import OffsetRanges
@@ -202,9 +203,10 @@ class History:
         """Refuse rows in doubt, unless there is a decision. `verb` says what the command does."""
         unknown = self._counts.unknown
         if unknown and self._if_unknown is None:
+            rows = count_of(unknown, "row")
             raise self._refusal(
-                f"the order or identity of {unknown} rows is unknown; their keys include "
-                f"{self._doubtful_keys}",
+                f"the order or identity of {rows} is unknown; their keys include "
+                f"{', '.join(map(repr, self._doubtful_keys))}",
                 f"add `--if-unknown publish`, which {verb} them in the backfill's order and may so "
                 "reorder a key's events, or `--if-unknown skip`, which leaves them out",
             )

@@ -5,9 +5,10 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from enum import Enum
 
+from bridge.core.plurals import count_of
 from bridge.errors import ErrorCode, OperatorError
 
-__all__ = ["EXAMPLES", "Example", "Findings", "ReportKind", "shown_id"]
+__all__ = ["EXAMPLES", "Doubt", "Example", "Findings", "ReportKind", "shown_id"]
 
 EXAMPLES = 10
 """Only this many examples of each kind are kept."""
@@ -19,6 +20,21 @@ class ReportKind(Enum):
     def __init__(self, key: str, meaning: str) -> None:
         self.key = key
         self.meaning = meaning
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Doubt:
+    """The error for a kind of finding about which an operator must decide.
+
+    Attributes:
+        one, many: the words after the count.
+        why: the rest of that sentence.
+    """
+
+    one: str
+    many: str
+    why: str
+    hint: str
 
 
 def shown_id(persistence_id: bytes) -> str:
@@ -89,14 +105,9 @@ class Findings[K: ReportKind]:
             if examples and (more := self._counts[kind] - len(examples)):
                 yield "", f"  … and {more} more"
 
-    def require_none(
-        self, journal: str, refusals: Mapping[K, tuple[str, str]], code: ErrorCode
-    ) -> None:
-        """Raise `OperatorError` for the first of these kinds that was found.
-
-        Args:
-            refusals: for each kind, the words that follow its count, and the hint.
-        """
-        for kind, (what, hint) in refusals.items():
+    def require_none(self, journal: str, doubts: Mapping[K, Doubt], code: ErrorCode) -> None:
+        """Raise `OperatorError` for the first of these kinds that was found."""
+        for kind, doubt in doubts.items():
             if count := self._counts[kind]:
-                raise OperatorError(f"journal {journal}: {count} {what}", hint, code=code)
+                what = f"journal {journal}: {count_of(count, doubt.one, doubt.many)}{doubt.why}"
+                raise OperatorError(what, doubt.hint, code=code)

@@ -14,6 +14,7 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import CLOSE_MS, OrderFacts, is_later
 from bridge.core.model.positions import BackfillPosition
 from bridge.core.model.rows import JournalRow
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.risks import Risk
@@ -40,11 +41,12 @@ def backfill_order_problem(config: Config, name: str) -> OperatorError | None:
     doubtful = doubtful_backfill_keys(config, name)
     if not doubtful:
         return None
-    examples = sorted({key for _, key in doubtful})[:_EXAMPLES]
+    examples = ", ".join(map(repr, sorted({key for _, key in doubtful})[:_EXAMPLES]))
+    keys = count_of(len(doubtful), "key")
     return OperatorError(
         f"journal {name} has no cursor, and nothing shows which row from before `bridge init` is "
-        f"the last of {len(doubtful)} keys of compacted topics, such as {examples}: "
-        "`columns.id` names no rising id, and no times more than 5 s apart order them",
+        f"the last of {keys} of compacted topics, such as {examples}: `columns.id` names no "
+        "rising id, and no times more than 5 s apart order them",
         "run `bridge cursors reanchor`, which asks for your decision and publishes the backfill",
         code="event-order",
     )

@@ -9,6 +9,7 @@ from bridge.config import Config
 from bridge.core.clean_up import CleanUpReport
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.partitioners import KEY_HASHES
+from bridge.core.plurals import agreeing, count_of
 from bridge.errors import OperatorError
 from bridge.journals.ports.outbox_table import REPORT_KEY, Marks, OutboxTable
 from bridge.journals.registry import open_outbox_table
@@ -208,8 +209,9 @@ class TakeOver:
         configured = self._config.topics_of(self._name).partitioner
         if not moved[configured]:
             return
+        counted, lie = count_of(len(keys), "key"), agreeing(moved[configured], "lies", "lie")
         what = (
-            f"topic {topic.name}: {moved[configured]} of its last {len(keys)} keys lie in other "
+            f"topic {topic.name}: {moved[configured]} of its last {counted} {lie} in other "
             f"partitions than topics.partitioner {configured} picks, so their order would break"
         )
         if fitting := [name for name, count in moved.items() if not count]:
@@ -240,9 +242,10 @@ def require_no_overtaken_rows(
 ) -> None:
     """Raise `OperatorError` if a row would follow newer events of its key. `then` ends the hint."""
     if keys := [key for key, _ in (table.overtaken_keys() if sent else ())]:
+        counted = count_of(len(keys), "key has", "keys have")
         raise OperatorError(
-            f"journal {journal}: {len(keys)} keys, such as {keys[:5]}, have an unsent row before a "
-            "sent one, so an older event would follow the newer",
+            f"journal {journal}: {counted} an unsent row before a sent one, so an older event "
+            f"would follow the newer: {', '.join(map(repr, keys[:5]))}",
             "mark each row as sent whose key has a later sent row, and write it again as a new row "
             f"if consumers still need it; {then}",
             code="take-over-refused",

@@ -6,6 +6,7 @@ from uuid import UUID
 
 from bridge import span_hooks
 from bridge.clock import wall_clock_ms
+from bridge.core.plurals import count_of
 from bridge.errors import ConfigError
 from bridge.writer.encoding import EventFields, EventRow, check_append, encode_events
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
@@ -106,9 +107,10 @@ def _append(
         raise SequenceConflictError(persistence_id, expected=expected, found=head)
     last = head + len(encoded)
     if last > BIGINT_MAX:
+        events = count_of(len(encoded), "more event")
         raise InvalidEventError(
-            f"append to {persistence_id!r}: {len(encoded)} more events after {head} exceed the "
-            "largest sequence number",
+            f"append to {persistence_id!r}: {events} after {head} would exceed the largest "
+            "sequence number",
             "sequence numbers start at 1; check why this entity's last one is so high",
             field="events",
             index=None,

@@ -12,6 +12,7 @@ from uuid import UUID
 from pydantic import PydanticUserError
 from pydantic_core import to_jsonable_python
 
+from bridge.core.plurals import count_of
 from bridge.writer.checks import (
     FaultError,
     check_bigint,
@@ -97,9 +98,10 @@ def check_append(persistence_id: object, expected: object, count: int) -> str:
         with _located(f"append to {stored_id!r}", None):
             number = check_bigint("expected_sequence_nr", expected, minimum=0)
             if number > BIGINT_MAX - count:
+                events = count_of(count, "more event")
                 raise FaultError(
                     "expected_sequence_nr",
-                    f"{count} more events after {number} exceed the largest sequence number",
+                    f"{events} after {number} would exceed the largest sequence number",
                 )
     return stored_id
 

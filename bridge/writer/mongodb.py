@@ -17,6 +17,7 @@ from pymongo.write_concern import WriteConcern
 
 from bridge import span_hooks
 from bridge.clock import wall_clock_ms
+from bridge.core.plurals import count_of
 from bridge.errors import ConfigError, UnavailableError
 from bridge.writer.encoding import EventFields, check_append, encode_events
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
@@ -139,9 +140,9 @@ class _Journal:
             found = first - 1 if self.in_transaction else self.head()
             raise SequenceConflictError(self._pid, expected=first - 1, found=found) from None
         except DocumentTooLarge:
+            events = count_of(len(encoded), "event is", "events are")
             raise InvalidEventError(
-                f"append to {self._pid!r}: {len(encoded)} events are larger than a document of "
-                "MongoDB can be",
+                f"append to {self._pid!r}: {events} larger than a document of MongoDB can be",
                 "append fewer at once, or keep large payloads elsewhere",
                 field="events",
                 index=None,

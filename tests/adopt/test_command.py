@@ -86,7 +86,10 @@ def test_the_unedited_output_relays_the_table(stage):
     stage.sql("CREATE TABLE orders (id int PRIMARY KEY, status text, data json)")
     stage.sql(_TABLE, _INSERT.format(1))
     found = discover(stage)
-    assert (found.code, "Check sent: processed_at" in found.err) == (0, True), found
+    assert (found.code, "sent: processed_at # UNSURE" in found.out) == (0, True), found
+    assert re.search(r"(?m)^Check the values that the file marks as UNSURE: .*\bsent\b", found.err)
+    comments = re.findall(r"# (?:UNSURE: |guess: )?(.+)", found.out)
+    assert [comment for comment in comments if comment in found.err] == []  # each is said once
     assert f"ordering: {stage.log_ordering}" in found.out
     relay(stage)
     checks = stage.bridge.end_of_call("check", "--connect", "--json").json["checks"]
@@ -141,7 +144,7 @@ def test_usual_mistakes(stage):
     assert "no column looks like a payload" in refused("--table", "orders")
     stage.sql("CREATE TABLE outbox (id serial, payload json)", "INSERT INTO outbox (id) VALUES (1)")
     parked = discover(stage)
-    assert (parked.code, "1 of 1 sampled rows would be parked" in parked.err) == (3, True), parked
+    assert (parked.code, "1 of 1 sampled row would be parked" in parked.err) == (3, True), parked
     assert "not a valid name" in refused("--app", "My App")
     parsed = make_url(stage.url)
     stranger = parsed.set(username="nobody", password=PASSWORD).render_as_string(False)
@@ -255,7 +258,8 @@ def test_a_binary_key_is_published_as_text_or_else_as_hex(stage, trigger):
 
     write(1)
     found = discover(stage)
-    assert ("Check key_format" in found.err, "key: F4908080" in found.err) == (True, True), found
+    assert re.search("key_format: .* # UNSURE", found.out), found
+    assert "key: F4908080" in found.err
     if trigger:
         stage.bridge.config.write_text(re.sub("ordering: .*", "install: outbox", found.out))
     stage.bridge.call("init")

@@ -18,11 +18,11 @@ TABLES = tomllib.loads(Path(__file__).with_name("public_tables.toml").read_text(
 PAYLOAD = '{"n": 1}'
 _LITERALS = {"@p": PAYLOAD} | {f"@{n}": f"00000000-0000-4000-8000-00000000000{n}" for n in (1, 2)}
 _MARKS = {
-    "topic": "Check (tags|tags_column|topics.name):",
-    "key": "Check persistence_id:",
-    "value": "Check (payload|content_type):|expect an envelope",
-    "type": "Check event_type:",
-    "unsent": "Check (sent|start):",
+    "topic": r"UNSURE: (.*, )?(tags|tags_column|topics.name)\b",
+    "key": r"UNSURE: (.*, )?persistence_id\b",
+    "value": r"UNSURE: (.*, )?(payload|content_type)\b|expect an envelope",
+    "type": r"UNSURE: (.*, )?event_type\b",
+    "unsent": r"UNSURE: (.*, )?(sent|start)\b",
 }
 
 

@@ -10,7 +10,7 @@ from tests.ops.cut_over.outbox import PARTITIONS, Outbox
 from tests.services.mysql import READABLE_LOG
 
 _TRIGGER = {"ordering": "auto", "install": "outbox"}
-_ASKS = r"which event of their key is the last[\s\S]*--if-unknown publish"
+_ASKS = r"which event of the key is the last[\s\S]*--if-unknown publish"
 _ADDED = [("a", 4), ("kept", None), ("back", 3), ("new", 1)]
 
 

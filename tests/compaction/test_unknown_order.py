@@ -39,7 +39,7 @@ def test_a_time_that_precedes_the_commit_brings_back_no_older_state(states):
     states.drain()
     states.compact()
     states.lose_slot()
-    with pytest.raises(AssertionError, match=r"1 rows have no record[\s\S]*--if-unknown skip"):
+    with pytest.raises(AssertionError, match=r"1 row has no record[\s\S]*--if-unknown skip"):
         states.reanchor()
     assert _doubtful_keys(states) == {"close"}
     assert states.reanchor("--if-unknown", "skip") == []
@@ -63,7 +63,7 @@ def test_a_first_backfill_asks_about_its_doubtful_keys(
         ended = states.bridge.end_of_call(*command)
         said = " ".join(f"{ended.out}{ended.err}".split())
         assert ended.code != 0
-        assert "1 keys of compacted topics, such as ['twice']" in said
+        assert "1 key of compacted topics, such as 'twice'" in said
     assert (states.records(), _doubtful_keys(states)) == ([], {"twice"})
 
     states.bridge.call("cursors", "reanchor", "--yes", "--if-unknown", decision)

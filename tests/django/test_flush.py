@@ -105,7 +105,7 @@ def test_a_relay_does_not_reanchor_a_flushed_journal_and_a_reset_works(
     _flush()
     _append("anna")
     automatic = bridge.but_for("relay.on_database_change", "reanchor", "automatic")
-    error = _refused(automatic, "lacks the events of all 4 records", "relay")
+    error = _refused(automatic, "lacks every event of the 4 records", "relay")
     assert "run `bridge cursors reanchor`;" not in error
 
     kafka.delete_topics(prefix=f"{app}--orders--cursors")

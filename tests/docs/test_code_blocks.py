@@ -80,7 +80,7 @@ def _follow_the_readme(database_url, kafka, app, folder):
     script = _replaced(code_blocks(_README, "sh")[0], "orders", f"{app}.orders")
     script = _replaced(script, "postgresql://shop@localhost/shop", database_url)
     script = _replaced(script, "localhost:9092", kafka.bootstrap_servers)
-    printed = _run(script, folder).splitlines()[-1]
+    printed = _run(f"exec 2> >(tee stderr.txt >&2)\n{script}", folder).splitlines()[-1]
     checked = json.loads(_run("bridge check --connect --json", folder, DATABASE_URL=database_url))
     assert [found for found in checked["checks"] if found["level"] in ("warning", "error")] == []
     return printed
@@ -98,8 +98,8 @@ def test_the_readme_works_with_default_settings(private_postgres, kafka, app, tm
     server = private_postgres({"wal_level": wal_level, "max_slot_wal_keep_size": "-1"})
     printed = _follow_the_readme(server.create_database(), kafka, app, tmp_path)
     assert "order-1/1  OrderPaid" in printed
-    proposal = (tmp_path / "bridge.yaml").read_text()
-    assert ("install: outbox" in proposal, "ALTER SYSTEM SET" in proposal) == (True, True)
+    assert "install: outbox" in (tmp_path / "bridge.yaml").read_text()
+    assert "ALTER SYSTEM SET" in (tmp_path / "stderr.txt").read_text()
 
 
 def _require_read_model_and_clean_up(printed, database_url):

@@ -159,7 +159,7 @@ def test_a_referenced_row_keeps_only_itself_and_check_and_status_name_the_cause(
     assert (report["deleted"], report["kept"]) == (19, {"refused": 1})
     assert "19 rows deleted, 1 kept (1 refused), last success" in outbox.bridge.call("status")
     checked = " ".join(outbox.bridge.call("check", "--connect").split())
-    assert ("the clean-up keeps 1 rows" in checked, "failed_event" in checked) == (True, True)
+    assert ("the clean-up keeps 1 row:" in checked, "failed_event" in checked) == (True, True)
 
 
 def test_a_missing_replica_identity_is_named_and_its_hint_works(tmp_path, database_url, kafka, app):

@@ -220,7 +220,7 @@ def test_each_remedy_for_an_error_of_pythons_tls_works(
 
     checked = bridge.end_of_call("check", "--connect")
     assert checked.code != 0
-    assert "1 brokers, transactions as required" in checked.out
+    assert "1 broker, transactions as required" in checked.out
     assert remedy in checked.out
     with closing(BulkPublisher(KafkaSettings(servers, properties), app, cursors, 0, b"")) as bulk:
         failure = bulk.open(_BATCH_BYTES)

@@ -130,7 +130,7 @@ def _miss_a_low_id(stage, ordering):
 def test_a_repair_reports_the_rows_of_unknown_age(stage_on):
     stage = stage_on("postgresql")
     said = _miss_a_low_id(stage, "snapshot").err
-    assert "1 rows of public.outbox are not published, and their age is unknown" in said
+    assert "public.outbox has 1 unpublished row of unknown age" in said
     stage.sql(
         "WITH gone AS (DELETE FROM outbox WHERE aggregateid = 'slow' RETURNING *)"
         " INSERT INTO outbox SELECT * FROM gone"
@@ -148,7 +148,7 @@ def test_a_repair_after_a_rewrite_copies_only_the_missed_rows(stage_on):
     stage.sql("ALTER TABLE outbox ADD audit float DEFAULT random()")
     stage.sql("DROP TRIGGER bridge_outbox_copy ON outbox")
     stage.write("missed", 1)
-    assert "1 rows of public.outbox are not published" in stage.bridge.end_of_run("init").err
+    assert "public.outbox has 1 unpublished row" in stage.bridge.end_of_run("init").err
     stage.drain()
     assert stage.values() == {"missed": [1]}
 

@@ -165,7 +165,7 @@ def test_a_new_backfill_drops_no_deleted_event_that_the_log_still_has(outbox):
         outbox.bridge.call(*_REANCHOR)
         assert _marked(outbox) == [(1, False), (2, False), (4, False), (3, True)]
         return
-    assert "would drop 1 events" in _refused(outbox, *_REANCHOR)
+    assert "would drop 1 event that" in _refused(outbox, *_REANCHOR)
     outbox.drain()
     assert outbox.values() == {"a": [1, 2, 3, 4]}
 
@@ -300,7 +300,7 @@ def test_a_row_that_commits_after_the_start_with_a_lower_id_or_time_is_not_old(o
     write("new", 3)
     outbox.sql("DELETE FROM outbox WHERE aggregateid = 'old'")
     _renew_the_log(outbox)
-    assert "1 rows have no record" in _refused(outbox, *_REANCHOR, "--drop-events")
+    assert "1 row has no record" in _refused(outbox, *_REANCHOR, "--drop-events")
     outbox.bridge.call(*_REANCHOR, "--drop-events", "--if-unknown", "publish")
     assert outbox.values() == {"slow": [2], "new": [3]}
 
@@ -314,7 +314,7 @@ def test_a_later_start_now_makes_no_row_of_a_gap_old(outbox, kafka):
     outbox.write("a", 2)
     outbox.configure(start="now")
     _renew_the_log(outbox)
-    assert "1 rows have no record" in _refused(outbox, *_REANCHOR, "--drop-events")
+    assert "1 row has no record" in _refused(outbox, *_REANCHOR, "--drop-events")
     kafka.delete_topics(prefix=outbox.app)
     assert "may or may not predate" in outbox.bridge.end_of_call("check", "--connect").out
 

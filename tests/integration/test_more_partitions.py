@@ -173,7 +173,9 @@ def test_a_running_relay_stops_and_dead_letters_are_found_across_a_switch(sqlite
     moved = next(e for e in _ENTITIES if partition_of(e.encode(), 4) > 1)
     sqlite_stage.add(moved, 1, payload=None)
     with Relay(journal.bridge) as relay:
-        wait_until(lambda: "1 events" in journal.bridge.call("dlq", "list"), 60, "it is parked")
+        wait_until(
+            lambda: "1 event waits" in journal.bridge.call("dlq", "list"), 60, "it is parked"
+        )
         journal.administrator.add_partitions(f"{sqlite_stage.app}--orders--dlq", 4)
         assert relay.wait(60) == 6
     assert "bridge topics accept-partitions" in relay.printed()

@@ -84,7 +84,7 @@ def test_an_oversize_event_parks_only_its_own_entity(
         assert (parked["first"], parked["last"], parked["events"]) == (1, 3, 3)
         assert "max.message.bytes=2000" in parked["reason"]
         assert _counts(narrow) == {"parked": 3}
-        assert "1 entities, 3 events" in _bridge(narrow, "status")
+        assert "1 entity, 3 events" in _bridge(narrow, "status")
         letters = [json.loads(line) for line in _show(narrow, "l")]
         assert [letter["sequence_nr"] for letter in letters] == [1, 2, 3]
         assert [letter["payload"].encode() for letter in letters] == [

@@ -678,5 +678,5 @@ def test_discover_reads_only_the_topics_that_its_login_may_read(secured_kafka, d
     assert "The brokers list no topic" in notes(login)
     reads, sees = ("topic", topics[0], "Read"), ("topic", topics[1], "Describe")
     allowed = notes(login, reads, sees, ("group", "bridge-unused", "Describe"))
-    assert f"1 of 1 records of `{topics[0]}` reproduced" in allowed
+    assert f"1 of 1 record of `{topics[0]}` reproduced" in allowed
     assert f"The ACLs do not allow reading {topics[1]}." in allowed

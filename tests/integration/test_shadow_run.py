@@ -93,7 +93,7 @@ def test_each_difference_and_each_lost_row_is_counted(monkeypatch, outbox):
         "130 new rows and 128 records: 124 agree, 4 differ, 2 rows were passed over by the poller"
     )
     assert headers.startswith("3 records differ in the header urgent: at ")
-    assert members.startswith("1 records differ in the member data")
+    assert members.startswith("1 record differs in the member data")
     assert lost.endswith("the row 8; the row 9")
 
 
@@ -112,7 +112,7 @@ def test_discover_learns_from_rows_that_no_read_of_the_table_sees(monkeypatch, o
         progress=_Watch(monkeypatch, outbox, _bodies(130), send),
     )
     assert found.error is None
-    assert "130 new rows and 130 records: 130 agree" in found.yaml
+    assert "130 new rows and 130 records: 130 agree" in "\n".join(found.notes)
     assert "sent: false # proved" in found.yaml
     assert "\n    delete_after_ms: 0 " in found.yaml
 
@@ -132,7 +132,7 @@ def test_a_pollers_tombstones_need_a_compacted_topic(monkeypatch, outbox):
         return [one.what for one in found if one.level == "error"]
 
     counts, parked, proof = results()
-    assert counts == "2 new rows and 2 records: 1 agree, 1 differ"
+    assert counts == "2 new rows and 2 records: 1 agrees, 1 differs"
     assert ("topics.compacted" in parked, "compacted: [" in proof) == (True, True)
     assert results(topics={"compacted": [outbox.topic]}) == []
 

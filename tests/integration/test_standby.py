@@ -95,7 +95,9 @@ def _require_held_back(stage: Stage, standby: Standby, relay: Relay) -> None:
         committed = rows("held-back", 5)
         stage.append(committed)
         length = stage.reader.log_length(stage.topic(), 1)
-        wait_until(lambda: "0 of 1 standbys" in relay.printed(), 30, "the relay gives up waiting")
+        wait_until(
+            lambda: "0 of 1 standby has" in relay.printed(), 30, "the relay gives up waiting"
+        )
         relay.check_alive()
         assert set(stage.stored()) >= set(committed)
         assert stage.reader.log_length(stage.topic(), 1) == length

@@ -65,7 +65,7 @@ def test_a_row_that_the_poller_has_passed_over_is_a_question(outbox):
     _poll(outbox)
     outbox.sql("UPDATE outbox SET sent_at = NULL WHERE id = 1")
     outbox.configure_for(log=True, accept_risks=["held-rows", "unlimited-slot"])
-    assert "have an unsent row before a sent one" in _refusal(outbox, "init")
+    assert "1 key has an unsent row before a sent one" in _refusal(outbox, "init")
 
     outbox.sql("UPDATE outbox SET message_key = 'b' WHERE id = 1")
     outbox.configure_for(log=True)

@@ -50,8 +50,8 @@ def test_the_row_is_counted_until_the_hint_publishes_it(
     _bypass_the_trigger(outbox)
     assert _bypassed(outbox) == 1
     checked = outbox.bridge.end_of_call("check", "--connect")
-    assert (checked.code, "1 rows bypassed the trigger" in checked.out) == (0, True)
-    assert "1 rows bypassed the trigger" in outbox.bridge.call("cursors", "reanchor", "--dry-run")
+    assert (checked.code, "1 row bypassed the trigger" in checked.out) == (0, True)
+    assert "1 row bypassed the trigger" in outbox.bridge.call("cursors", "reanchor", "--dry-run")
     insert = f"INSERT INTO outbox {_ROW.format(outbox.topic)}"
     outbox.sql("DELETE FROM outbox WHERE id = 1000", insert)
     outbox.drain()

@@ -42,7 +42,7 @@ def test_the_hint_publishes_bypassed_rows_and_clears_their_count(request, produc
     site = _site(request, product, log=False)
     for n in (2, 3):
         _bypass_the_trigger(site, n)
-        assert "1 rows bypassed" in site.bridge.end_of_call("status").out
+        assert "1 row bypassed" in site.bridge.end_of_call("status").out
         checked = site.bridge.end_of_call("check", "--connect").out
         assert "`bridge acknowledge bypassed_rows`" in checked  # closes no other report
         acknowledge = ["acknowledge", "bypassed_rows"]

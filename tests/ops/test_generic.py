@@ -35,7 +35,7 @@ def test_a_rollback_leaves_an_id_that_is_awaited_until_an_operator_forgets_it(
     bare_shop.relay()
     found = bare_shop.status()
     assert (found["missing"]["ids"], found["lag"]["rows"], found["identity_ok"]) == (1, 0, True)
-    assert "1 ids are missing" in bare_shop.bridge("cursors", "forget-missing", "--yes").out
+    assert "1 id is missing" in bare_shop.bridge("cursors", "forget-missing", "--yes").out
     assert bare_shop.status()["missing"]["ids"] == 0
     with engine.begin() as connection:
         append(connection, "quick", [event], expected_sequence_nr=1)

@@ -160,7 +160,7 @@ def test_waiting_ends_if_another_worker_is_blocked(run, shop, model):
 def test_dead_letters_are_listed_retried_and_discarded(run, shop, model):
     catch_up(run.load("goes_on"), shop.config)
     assert run("status", "goes_on", "--json").json["dead_letters"] == 2
-    assert "'anna'/3 (happened) and 1 later events" in run("dlq list", "goes_on").out
+    assert "'anna'/3 (happened) and 1 later event," in run("dlq list", "goes_on").out
     assert run("dlq retry", "goes_on", "--all").code == 6
     for mistake in (("dlq retry",), ("dlq retry", "bert"), ("dlq discard", "anna", "4")):
         assert run(mistake[0], "goes_on", *mistake[1:]).code == 2
@@ -168,7 +168,7 @@ def test_dead_letters_are_listed_retried_and_discarded(run, shop, model):
     run.bad.write_text("anna/4")
     assert run("dlq discard", "goes_on", "anna", "3").code == 6
     run.bad.write_text("")
-    assert run("dlq retry", "goes_on", "anna").out == "'anna': 1 events applied\n"
+    assert run("dlq retry", "goes_on", "anna").out == "'anna': 1 event applied\n"
     assert model.applied() == [*numbers("anna", 1, 2), *numbers("bert", 1, 2), ("anna", 4)]
     assert run("dlq list", "goes_on", "--json").json["waiting"] == []
 

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from bridge.admin.context import JournalContext
-from bridge.admin.text import at_least
+from bridge.admin.text import row_count
 from bridge.journals.ports.findings import Finding, error, refuse, warning
 
 __all__ = ["BYPASSED_LIMIT", "UnseenRows", "accept_unseen_rows", "bypassed_finding", "unseen_rows"]
@@ -43,7 +43,7 @@ def accept_unseen_rows(context: JournalContext) -> bool:
 def bypassed_finding(journal: str, rows: UnseenRows) -> Finding | None:
     """Return an error for bypassed rows; for unmatched ones, which prove no loss, a warning."""
     count = sum(rows)
-    counted = f"journal {journal}: {at_least(count, count >= BYPASSED_LIMIT)} rows"
+    counted = f"journal {journal}: {row_count(count, count >= BYPASSED_LIMIT)}"
     if rows.bypassed:
         return error(
             f"{counted} bypassed the installation and will not be relayed",
@@ -53,8 +53,8 @@ def bypassed_finding(journal: str, rows: UnseenRows) -> Finding | None:
         )
     if rows.unmatched:
         return warning(
-            f"{counted} bypassed the trigger and will not be relayed, or their key, event id or "
-            "payload was changed after their insert",
+            f"{counted} bypassed the trigger and will not be relayed, or the key, event id or "
+            "payload was changed after the insert",
             "`bridge init` repairs a disabled trigger and copies such rows. If `bridge verify` "
             "still lists them, delete them. Insert again only those that were never published: "
             "a changed row was, with its first values",

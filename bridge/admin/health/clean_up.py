@@ -5,6 +5,7 @@ from contextlib import closing
 from bridge.admin.context import JournalContext
 from bridge.admin.text import age
 from bridge.core.clean_up import CleanUpReport
+from bridge.core.plurals import count_of
 from bridge.journals.ports.outbox_table import REPORT_KEY
 from bridge.journals.registry import open_outbox_table
 
@@ -27,5 +28,5 @@ def clean_up_text(report: CleanUpReport, now_ms: int) -> str:
     success = f"last success {age((now_ms - at_ms) / 1000)} ago" if at_ms else "no success yet"
     error = f"; {report.error} → {report.hint}" if report.error else ""
     counts = {"deleted": report.deleted, "marked": report.marked}
-    done = ", ".join(f"{count:,} rows {how}" for how, count in counts.items() if count)
+    done = ", ".join(f"{count_of(count, 'row')} {how}" for how, count in counts.items() if count)
     return f"{done or 'no row changed'}, {kept}, {success}{error}"

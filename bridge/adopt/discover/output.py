@@ -1,14 +1,14 @@
 """Write a proposal as YAML, with its guesses in comments and without passwords."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any, Final
 
 from ruamel.yaml.comments import CommentedMap, CommentedSeq
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString
 
 from bridge.admin.text import printable
-from bridge.adopt.config_text import commented_yaml
+from bridge.adopt.config_text import yaml_text
 from bridge.adopt.discover.guessing import Guess, Guesses
 from bridge.adopt.discover.proposal import Proposal, Settings
 
@@ -38,9 +38,7 @@ def url_without_secrets(url: str, environ: Mapping[str, str]) -> tuple[str, list
     return text, needed
 
 
-def proposal_yaml(
-    settings: Settings, proposal: Proposal, report: Mapping[str, Sequence[str]], url: str | None
-) -> str:
+def proposal_yaml(settings: Settings, proposal: Proposal, url: str | None) -> str:
     """Return `bridge.yaml`; without `url`, the chart's values, which take it from a Secret."""
     journal = _section(proposal.keys)
     if columns := _section(proposal.columns):
@@ -55,23 +53,16 @@ def proposal_yaml(
     records.update({name: _section(parts) for name, parts in proposal.records.items() if parts})
     if records:
         journal["records"] = records
-    return _yaml(settings, journal, report, url)
+    return _yaml(settings, journal, url)
 
 
-def store_yaml(
-    settings: Settings,
-    keys: Mapping[str, str],
-    report: Mapping[str, Sequence[str]],
-    url: str | None,
-) -> str:
+def store_yaml(settings: Settings, keys: Mapping[str, str], url: str | None) -> str:
     """Return what `proposal_yaml` does, for a store without an order."""
     journal = CommentedMap({name: _scalar(value) for name, value in keys.items()})
-    return _yaml(settings, journal, report, url)
+    return _yaml(settings, journal, url)
 
 
-def _yaml(
-    settings: Settings, journal: CommentedMap, report: Mapping[str, Sequence[str]], url: str | None
-) -> str:
+def _yaml(settings: Settings, journal: CommentedMap, url: str | None) -> str:
     secret = f"{settings.app}-db"
     if url is None:
         journal.insert(0, "url_file", f"/etc/bridge/secrets/{secret}/url")
@@ -80,9 +71,8 @@ def _yaml(
     document = CommentedMap(settings.document(journal) | {"app": _scalar(settings.app)})
     document.yaml_add_eol_comment(_OWN_APP, "app", column=0)
     if url is not None:
-        return commented_yaml(report, document)
-    values = {"config": document, "secretMounts": [secret], "init": {"enabled": True}}
-    return commented_yaml(report, values)
+        return yaml_text(document)
+    return yaml_text({"config": document, "secretMounts": [secret], "init": {"enabled": True}})
 
 
 def _section(guesses: Guesses) -> CommentedMap:

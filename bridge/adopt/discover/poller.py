@@ -7,6 +7,7 @@ from typing import Any, Final
 from bridge.adopt.discover.guessing import Guess, mark_columns, names_topic, status_columns
 from bridge.adopt.discover.tables import TableFacts, plain_name
 from bridge.config.columns import Columns, layout_of
+from bridge.core.plurals import count_of
 from bridge.layouts import Layout, SentMark
 from bridge.records.topic_names import escape_tag
 
@@ -65,7 +66,8 @@ def sent_guess(table: TableFacts, layout: Layout, *, keeps_topics: bool) -> Gues
         return Guess(False, reason, True)
     (column, value), *others = marks
     sent = sent_rows(table, column, value)
-    seen = f"{sum(sent)} of the {len(sent)} sampled rows" if any(sent) else "no sampled row"
+    sampled = count_of(len(sent), "sampled row")
+    seen = f"{sum(sent)} of the {sampled}" if any(sent) else "no sampled row"
     reason = f"rows that have this mark at `bridge init` are not published (found in {seen})"
     rest: list[str] = []
     if column in status_columns(table):

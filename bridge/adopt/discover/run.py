@@ -9,7 +9,7 @@ from bridge.adopt.config_text import app_name, validated
 from bridge.adopt.discover.adjustments import renamed_trace_headers
 from bridge.adopt.discover.database import DatabaseSurvey
 from bridge.adopt.discover.differences import differences, zone_problems
-from bridge.adopt.discover.guessing import Guess, likelihood, mappings
+from bridge.adopt.discover.guessing import Guess, Guesses, likelihood, mappings
 from bridge.adopt.discover.output import proposal_yaml, store_yaml, url_without_secrets
 from bridge.adopt.discover.proposal import (
     JOURNAL,
@@ -29,6 +29,7 @@ from bridge.adopt.learning.take_over import Search, compare_with_poller
 from bridge.adopt.shadow.run import WatchProgress
 from bridge.clock import wall_clock_ms
 from bridge.config.backends.known import backend_of, url_problem
+from bridge.core.plurals import count_of
 from bridge.drivers.url_parts import UrlParts
 from bridge.errors import SetupError
 from bridge.relay.risks import risk_refusal
@@ -38,8 +39,6 @@ __all__ = ["discover_config"]
 _SAMPLED_SHAPES: Final = 10
 _SAMPLED_MEMBERS: Final = 5
 """Of tables of one shape, so many are tried until one has rows."""
-
-_REFUSED: Final = "`bridge init` would refuse the table"
 
 _RUN_INIT: Final = "run `bridge init`"
 """The hint of a finding that is normal at this point."""
@@ -92,20 +91,23 @@ def discover_config(
     risks = row_risks(newest, layout, wall_clock_ms())
     held = held_rows(newest, layout.sent) if journal.replaces_poller else None
     refused = [*risks, held] if held else risks  # a running poller may yet send its held rows
-    shadow_counts = list(filter(None, (shadow.counts, shadow.limit))) if shadow else []
-    # The file goes into version control, so only standard error quotes rows and records.
-    open_questions = ["discover has printed open questions to standard error; read them first"]
+    shadow_lines = filter(None, (shadow.counts, shadow.limit, *shadow.details())) if shadow else ()
+    unsure = _unsure(proposal)
+    sampled = count_of(len(proposal.table.rows), "sampled row")
     no_record = "none: no row was read, so the guesses rest on names and types alone"
-    advice = {
-        "Proof": [proof.counts for proof in poller.proof],
-        "Shadow run": shadow_counts,
-        _REFUSED: [risk.what for risk in refused],
-        "UNSURE": open_questions if poller.caveats or parked else [],
-        "Topics": poller.account,
-        "Before `bridge init`": [
-            *(obstacle.remedy for obstacle in proposal.required),
-            *todo,
+    # The file goes into version control, so only these notes quote rows and records.
+    sections = {
+        "Seen in the rows": [
+            f"{key}: {listed(guess.seen)}" for key, guess in unsure.items() if guess.seen
         ],
+        "Proof": list(map(str, poller.proof)),
+        "Shadow run": list(shadow_lines),
+        "`bridge init` would refuse the table": [
+            f"{risk.what} → {risk.remedy}" for risk in refused
+        ],
+        "UNSURE": poller.caveats,
+        "Topics": poller.account,
+        "Before `bridge init`": [*(obstacle.remedy for obstacle in proposal.required), *todo],
         "After `bridge init`, before the relay": poller.next_steps,
         "For the log instead, or many tables, do this and rerun discover before `bridge init`": [
             obstacle.remedy for obstacle in proposal.for_log
@@ -114,22 +116,15 @@ def discover_config(
             obstacle.remedy for obstacle in proposal.for_trigger
         ],
         "Compare with the table's present relay": differences(
-            proposal.table,
-            layout,
-            wall_clock_ms(),
-            knows_records=bool(poller.proof),
+            proposal.table, layout, wall_clock_ms(), knows_records=bool(poller.proof)
         ),
-    }
-    with_values = {
-        "Proof": list(map(str, poller.proof)),
-        "Shadow run": [*shadow_counts, *(shadow.details() if shadow else ())],
-        _REFUSED: [f"{risk.what} → {risk.remedy}" for risk in refused],
-        "UNSURE": poller.caveats,
-        f"{len(parked)} of {len(proposal.table.rows)} sampled rows would be parked": parked[:1],
+        f"{len(parked)} of {sampled} would be parked": parked[:1],
         "Sample record": record or ([] if proposal.table.rows else [no_record]),
     }
-    yaml = proposal_yaml(settings, proposal, advice, shown_url)
-    notes = _notes(_summary(proposal), advice | with_values)
+    summary = [_summary(proposal)]
+    if unsure:
+        summary.append(f"Check the values that the file marks as UNSURE: {', '.join(unsure)}")
+    yaml, notes = proposal_yaml(settings, proposal, shown_url), _notes(summary, sections)
     error = _error(proposal, record, parked)
     if risks and error is None:
         error = risk_refusal(JOURNAL, risks)
@@ -143,12 +138,12 @@ def _discover_store(
     keys, findings, risks = propose_store(settings, backend, table)
     shown_url, todo = _url_to_show(settings, environ, helm=helm)
     remarks = [found for found in findings if found.hint != _RUN_INIT]
-    advice = {
+    sections = {
         "Before `bridge init`": [*(risk.remedy for risk in risks), *todo],
+        "Warnings": [f"{found.what} → {found.hint}" for found in remarks],
     }
-    yaml = store_yaml(settings, keys, advice, shown_url)
-    warnings = {"Warnings": [f"{found.what} → {found.hint}" for found in remarks]}  # may quote keys
-    notes = _notes([f"{backend.title}: layout {keys['layout']}"], advice | warnings)
+    yaml = store_yaml(settings, keys, shown_url)
+    notes = _notes([f"{backend.title}: layout {keys['layout']}"], sections)
     return DiscoveredConfig(yaml, notes, risk_refusal(JOURNAL, risks) if risks else None)
 
 
@@ -165,9 +160,9 @@ def _url_to_show(
     return url, [f"Set the environment variable {variable}." for variable in variables]
 
 
-def _notes(summary: Sequence[str], advice: Mapping[str, Sequence[str]]) -> list[str]:
+def _notes(summary: Sequence[str], sections: Mapping[str, Sequence[str]]) -> list[str]:
     notes = list(summary)
-    for title, items in advice.items():
+    for title, items in sections.items():
         notes += [f"{title}:", *(f"  {item}" for item in items)] if items else []
     return list(map(printable, notes))
 
@@ -212,26 +207,25 @@ def _sampled(survey: DatabaseSurvey, group: list[TableFacts]) -> list[TableFacts
     return group
 
 
-def _summary(proposal: Proposal) -> list[str]:
+def _summary(proposal: Proposal) -> str:
     journal = proposal.config.journals[JOURNAL]
     how = "with a trigger" if journal.install else "without a trigger"
     table = ".".join(filter(None, [journal.schema_name, journal.table]))
+    return f"{table}: layout {journal.layout}, ordering {journal.effective_ordering}, {how}"
+
+
+def _unsure(proposal: Proposal) -> Guesses:
+    """Return the guesses that the file marks as unsure, by key."""
     topics = {f"topics.{key}": guess for key, guess in proposal.topics.items()}
     parts = {
         f"records.{section}.{name}": guess
         for section, guesses in proposal.records.items()
         for name, guess in guesses.items()
     }
-    guesses = (proposal.keys | proposal.columns | topics | parts).items()
-    return [
-        f"{table}: layout {journal.layout}, ordering {journal.effective_ordering}, {how}",
-        *(_question(key, guess) for key, guess in guesses if guess.unsure),
-    ]
-
-
-def _question(key: str, guess: Guess) -> str:
-    seen = f" (seen: {listed(guess.seen)})" if guess.seen else ""
-    return f"Check {key}: {guess.value}: {guess.reason}{seen}"
+    if proposal.record_time:
+        parts["records.timestamp"] = proposal.record_time
+    guesses = proposal.keys | proposal.columns | topics | parts
+    return {key: guess for key, guess in guesses.items() if guess.unsure}
 
 
 def _failed_proof() -> SetupError:

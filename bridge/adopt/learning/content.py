@@ -19,6 +19,7 @@ from bridge.adopt.learning.sources import (
     proved,
 )
 from bridge.adopt.learning.times import SENDING_MS, time_forms, time_ns
+from bridge.core.plurals import count_of
 from bridge.kafka.canonical_content import canonical_json
 from bridge.layouts import Layout
 from bridge.layouts.references import written
@@ -65,7 +66,7 @@ class ContentLearner:
         if hits[best] == len(wanted):
             return proved(best, len(wanted))
         if hits[best] >= MAJORITY * len(wanted):
-            return Guess(best, f"only {hits[best]} of {len(wanted)} records have this", unsure=True)
+            return Guess(best, f"in only {hits[best]} of {len(wanted)} records", unsure=True)
         return None
 
     def members(self) -> Guesses:
@@ -199,9 +200,10 @@ class ContentLearner:
             return None
         keys = _constant_keys(text)
         if count < len(found):
-            return Guess(keys, f"only {count} of {len(found)} records have this", unsure=True)
+            return Guess(keys, f"in only {count} of {len(found)} records", unsure=True)
         if count < ENOUGH_RECORDS:
-            return Guess(keys, f"{count} records are too few to show a constant", unsure=True)
+            records = count_of(count, "record is", "records are")
+            return Guess(keys, f"{records} not enough to show a constant", unsure=True)
         if self._unseen_types:
             reason = "it may depend on the type, and some types have no record"
             return Guess(keys, reason, unsure=True, seen=self._unseen_types)

@@ -11,6 +11,7 @@ from bridge.adopt.discover.database import DatabaseSurvey
 from bridge.adopt.discover.tables import SampledRow, TableFacts, text_at
 from bridge.adopt.learning.pairing import Pair, RowIndex
 from bridge.adopt.learning.topic_survey import TopicSurvey
+from bridge.core.plurals import count_of
 from bridge.errors import BridgeError
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.consume.ranges import LogRecord
@@ -244,7 +245,7 @@ class TopicSearch:
                 f"The search could not read {listed(sorted(self._topics.unreadable))}."
             )
         if left := len(set(names) - {*self._searched, *self._denied, *self._topics.unreadable}):
-            self._gaps.append(f"{left} topics were not searched.")
+            self._gaps.append(f"{count_of(left, 'topic was', 'topics were')} not searched.")
         self._read(found)
 
     def _account(self) -> Iterator[str]:

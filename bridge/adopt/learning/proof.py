@@ -13,6 +13,7 @@ from bridge.adopt.learning.pairing import Pair
 from bridge.adopt.learning.times import SENDING_MS
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
+from bridge.core.plurals import count_of
 from bridge.core.relay.batching import EncodedRow
 from bridge.errors import shortened
 from bridge.kafka.canonical_content import canonical_json, is_trace_header
@@ -48,7 +49,8 @@ class TopicProof(NamedTuple):
     @property
     def counts(self) -> str:
         """The result without any value of a row or a record."""
-        text = f"{self.reproduced} of {self.compared} records of `{self.topic}` reproduced"
+        records = count_of(self.compared, "record")
+        text = f"{self.reproduced} of {records} of `{self.topic}` reproduced"
         if self.without_row:
             text += f" (no row was found for {self.without_row} more)"
         return text

@@ -17,6 +17,7 @@ from bridge.adopt.learning.evidence import Evidence
 from bridge.adopt.learning.times import time_forms, time_ns
 from bridge.config.shape import PartKeys
 from bridge.core.model.rows import JournalRow
+from bridge.core.plurals import count_of
 from bridge.kafka.canonical_content import canonical_json
 from bridge.layouts import Layout, reference
 from bridge.layouts.references import placed_name, written
@@ -67,7 +68,7 @@ class _Candidate(NamedTuple):
 
 def proved(value: Any, records: int) -> Guess:
     """Return a value that so many records have confirmed."""
-    return Guess(value, f"in {records} record{'s' * (records != 1)}", proved=True)
+    return Guess(value, f"in {count_of(records, 'record')}", proved=True)
 
 
 def can_be_named(name: str) -> bool:
@@ -212,7 +213,7 @@ class SourceFinder:
     ) -> Iterator[str]:
         is_named = _is_alike(name, best.source)
         if best.misses:
-            yield f"only {best.hits} of {best.hits + best.misses} records have this"
+            yield f"in only {best.hits} of {best.hits + best.misses} records"
         elif not (varies or is_named):
             yield "it is the same in all records, so it may be a constant"
         if reference(best.source).column in self._changing:

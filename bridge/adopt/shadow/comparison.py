@@ -18,6 +18,7 @@ from bridge.adopt.discover.tables import SampledRow, TableFacts
 from bridge.adopt.learning.pairing import RowIndex
 from bridge.adopt.learning.proof import Contrast, RecordComparer
 from bridge.config import Config
+from bridge.core.plurals import count_of
 from bridge.core.relay.batching import EncodedRow
 from bridge.errors import shortened
 from bridge.kafka.consume.ranges import LogRecord
@@ -71,14 +72,16 @@ class ShadowReport:
     @property
     def counts(self) -> str:
         """The result so far, without any value of a row or a record."""
-        parts = {
-            "differ": self.differing.total(),
-            "rows were passed over by the poller": self.lost,
-            "rows still wait for it": self.waiting,
-            "records have no new row": self.without_row,
-        }
-        further = "".join(f", {number} {what}" for what, number in parts.items() if number)
-        return f"{self.rows} new rows and {self.records} records: {self.reproduced} agree{further}"
+        others = (
+            (self.differing.total(), "differs", "differ"),
+            (self.lost, "row was passed over by the poller", "rows were passed over by the poller"),
+            (self.waiting, "row still waits for it", "rows still wait for it"),
+            (self.without_row, "record has no new row", "records have no new row"),
+        )
+        results = [count_of(self.reproduced, "agrees", "agree")]
+        results += [count_of(count, one, many) for count, one, many in others if count]
+        seen = f"{count_of(self.rows, 'new row')} and {count_of(self.records, 'record')}"
+        return f"{seen}: {', '.join(results)}"
 
     @property
     def has_differences(self) -> bool:
@@ -88,10 +91,12 @@ class ShadowReport:
     def details(self) -> Iterator[str]:
         """Yield a sentence for each kind of difference, with its examples."""
         for part, number in self.differing.most_common():
-            yield f"{number} records differ in {part}: {'; '.join(self.examples[part])}"
+            records = count_of(number, "record differs", "records differ")
+            yield f"{records} in {part}: {'; '.join(self.examples[part])}"
         if self.lost:
             examples = "; ".join(self.examples[_LOST])
-            yield f"{self.lost} rows have no record, but bridge would publish them: {examples}"
+            rows = count_of(self.lost, "row has", "rows have")
+            yield f"{rows} no record, but would get one from bridge: {examples}"
 
 
 class _WaitingRow(NamedTuple):

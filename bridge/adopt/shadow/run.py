@@ -8,6 +8,7 @@ from bridge.adopt.learning.topic_survey import TopicSurvey
 from bridge.adopt.shadow.comparison import ShadowComparison, ShadowReport
 from bridge.adopt.shadow.feed import RowFeed
 from bridge.config import Config
+from bridge.core.plurals import count_of
 from bridge.kafka.client.deadline import Deadline
 from bridge.retry import attempts
 
@@ -29,7 +30,7 @@ def first_rows(feed: RowFeed, deadline: Deadline, progress: WatchProgress) -> li
     rows: list[SampledRow] = []
     for _ in attempts(deadline, _SHORT_PAUSE_S if feed.limit else _PAUSE_S):
         rows += feed.new_rows()
-        progress(f"after {deadline.elapsed_s:.0f} s, {len(rows)} new rows")
+        progress(f"after {deadline.elapsed_s:.0f} s, {count_of(len(rows), 'new row')}")
         if len(rows) >= _ENOUGH_ROWS:
             break
     return rows

@@ -11,6 +11,7 @@ from bridge.core.model.discovery_stats import DiscoverySample, DiscoveryStats
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.pg_snapshot import PgSnapshot
+from bridge.core.plurals import count_of
 
 __all__ = [
     "MAX_RETIRED",
@@ -176,7 +177,8 @@ class GapsPosition:
         if not self.missing:
             return f"after id {self.highest}"
         first = self.missing.ranges[0][0]
-        return f"after id {self.highest}, {self.missing.size} ids from {first} on missing"
+        ids = count_of(self.missing.size, "id")
+        return f"after id {self.highest}, {ids} from {first} on missing"
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -202,7 +204,7 @@ class WalPosition:
         return self.after_row(place) <= self
 
     def __str__(self) -> str:
-        into = f", after {self.rows} rows of the transaction there" if self.rows else ""
+        into = f", after {count_of(self.rows, 'row')} of the transaction there" if self.rows else ""
         return f"WAL {self.lsn >> 32:X}/{self.lsn & 0xFFFFFFFF:X}{into}"
 
 
@@ -229,7 +231,7 @@ class BinlogPosition:
         return progress_key(self.after_row(place)) <= progress_key(self)
 
     def __str__(self) -> str:
-        into = f", and {self.rows} rows of the next one" if self.rows else ""
+        into = f", and {count_of(self.rows, 'row')} of the next one" if self.rows else ""
         return f"binary log, after transaction {str(self.taken) or 'none'}{into}"
 
 

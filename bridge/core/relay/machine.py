@@ -15,6 +15,7 @@ from enum import Enum, auto
 from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
 from bridge.core.model.positions import Position, WatermarkPosition
 from bridge.core.model.restore_digests import is_witnessed
+from bridge.core.plurals import count_of
 from bridge.core.relay.accumulator import Accumulator
 from bridge.core.relay.batching import Batch, BatchStep
 from bridge.core.relay.effects import (
@@ -694,8 +695,9 @@ def _startup_error(
         return unfinished(settings.journal, change)
     if cursor.shards == settings.shards:
         return None
+    shards = count_of(cursor.shards, "shard")
     return OperatorError(
-        f"journal {settings.journal} has {cursor.shards} shards, the configuration says "
+        f"journal {settings.journal} has {shards}, the configuration says "
         f"relay.shards={settings.shards}",
         f"run `bridge cursors reshard --shards {settings.shards}`, or set "
         f"relay.shards={cursor.shards}",
@@ -740,8 +742,9 @@ def _takeover_error(settings: RelaySettings, rival: str) -> FencedError:
 
 def _cursor_lost(settings: RelaySettings, parked: int) -> OperatorError:
     """Return the error for parked entities without a cursor."""
+    entities = count_of(parked, "entity is", "entities are")
     return OperatorError(
-        f"journal {settings.journal}: {parked} entities are parked, but there is no cursor",
+        f"journal {settings.journal}: {entities} parked, but there is no cursor",
         "restore the cursor topic, or run `bridge cursors reanchor`, which publishes what the tag "
         "topics lack",
         code="cursor-lost",

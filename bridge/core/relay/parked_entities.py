@@ -11,6 +11,7 @@ from bridge.core.model.parking import ParkedEntity, ParkingChange, ParkingKey, R
 from bridge.core.model.positions import Position
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.model.runs import chunked
+from bridge.core.plurals import count_of
 from bridge.core.relay.batching import BatchStep, EncodedRow
 from bridge.core.relay.effects import PageRead, ParkedRead
 from bridge.core.relay.settings import RelaySettings
@@ -258,7 +259,8 @@ class ParkedEntities[R]:
 
     def _over_limit(self, known: ParkedEntity | None, entity: ParkedEntity) -> str | None:
         if known is None and len(self.entities) >= self._limit:
-            return f"{entity.reason}; {self._limit} entities are parked already, which is the limit"
+            entities = count_of(self._limit, "entity is", "entities are")
+            return f"{entity.reason}; {entities} parked already, which is the limit"
         return None
 
     def _apply(self, change: ParkingChange) -> None:

@@ -32,6 +32,7 @@ from bridge.core.model.positions import (
     all_gaps,
     progress_key,
 )
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError
 
 __all__ = [
@@ -108,7 +109,7 @@ def unfinished(journal: str, change: Resharding) -> OperatorError:
         what = "the re-anchoring of its cursors, or its cut-over,"
         hint = "run `bridge cursors reanchor` again. If it was a cut-over, run `bridge cut-over`"
     else:
-        what = f"the change from {change.before} to {change.after} shards"
+        what = f"the change from {change.before} to {count_of(change.after, 'shard')}"
         hint = f"run `bridge cursors reshard --shards {change.after}` again"
     return OperatorError(
         f"journal {journal}: {what} is not finished", hint, code="change-unfinished"

@@ -3,6 +3,7 @@
 import math
 
 from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
+from bridge.core.plurals import count_of
 from bridge.core.relay.effects import CheckTopics, RenewWitness
 from bridge.core.relay.settings import RelaySettings
 from bridge.errors import OperatorError
@@ -108,9 +109,10 @@ class Timers:
         if cursor is None or matched is None:
             return error
         rows = cursor.rows - matched.rows
+        counted = count_of(rows, "row was", "rows were")
         return OperatorError(
-            f"{error.what}; {rows} rows were published since all topics last matched, from "
-            f"position {matched.position} to {cursor.position}",
+            f"{error.what}; {counted} published since all topics last matched, from position "
+            f"{matched.position} to {cursor.position}",
             error.hint,
             code=error.code,
         )

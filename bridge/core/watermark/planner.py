@@ -23,6 +23,7 @@ from bridge.core.model.discovery_stats import DiscoverySample, DiscoveryStats, F
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import WatermarkPosition
 from bridge.core.model.rows import Page, RowKey, with_sort_key
+from bridge.core.plurals import count_of
 from bridge.core.watermark.collector import EventCollector
 from bridge.core.watermark.contiguous import NO_CUTOFF, Cutoff, ReadyEvent
 from bridge.core.watermark.feed_scan import FeedScan
@@ -130,9 +131,8 @@ class WatermarkPlanner:
         if not blocked:
             return None
         first = shortened(repr(min(blocked)))
-        return (
-            f"events of {len(blocked)} entities, {first} among them, wait for too many missing ones"
-        )
+        entities = count_of(len(blocked), "entity", "entities")
+        return f"events of {entities}, such as {first}, wait for too many missing ones"
 
     def _catch_up(self) -> None:
         """Restart discovery, to find all events that exist by now."""

@@ -11,6 +11,7 @@ from pydantic import BaseModel, Field, ValidationError
 
 from bridge.core.model.paging import PageLimits, cut_page
 from bridge.core.model.rows import JournalRow
+from bridge.core.plurals import count_of
 from bridge.core.watermark.requests import EventRange, EventsRead
 from bridge.journals.aws.parallel_reads import read_in_groups
 from bridge.journals.s3.session import S3Session
@@ -165,7 +166,8 @@ def _rows(body: bytes, name: str, first: int) -> list[JournalRow]:
     if entity_name(append.persistence_id) != name:
         raise ValueError(f"it has events of another entity, {append.persistence_id!r}")
     if len(append.events) != len(body) % SIZE_UNIT:
-        raise ValueError(f"its size, {len(body)}, does not encode {len(append.events)} events")
+        events = count_of(len(append.events), "event")
+        raise ValueError(f"its size, {len(body)}, does not encode {events}")
     return [
         JournalRow(
             append.persistence_id,

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from typing import Protocol
 
 from bridge.core.model.cursor import TopicIdentity
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import heads_topic_name
 from bridge.records.topic_facts import TopicFacts
@@ -95,9 +96,10 @@ def require_same_topic(stored: TopicIdentity, found: TopicFacts | None) -> None:
     if found.topic_id != stored.topic_id:
         hint = "run `bridge cursors reanchor`, which publishes what it lacks"
         if found.partitions != stored.partitions:
+            partitions = count_of(stored.partitions, "partition")
             hint = (
-                f"it needs {stored.partitions} partitions, as before: save any records that the "
-                f"journal does not have, delete it, and {hint}"
+                f"it needs {partitions}, as before: save any records that the journal does not "
+                f"have, delete it, and {hint}"
             )
         raise OperatorError(
             f"topic {stored.name} was deleted and recreated: its id is {found.topic_id}, the "
@@ -117,23 +119,21 @@ def require_same_topic(stored: TopicIdentity, found: TopicFacts | None) -> None:
 def require_acceptable_topic(stored: TopicIdentity, found: TopicFacts) -> None:
     """Raise OperatorError if a topic's new partition count cannot be accepted."""
     if found.topic_id != stored.topic_id or found.partitions < stored.partitions:
+        partitions = count_of(stored.partitions, "partition")
         raise OperatorError(
             f"{_counts(stored, found)}, and it was recreated",
-            f"recreate it with {stored.partitions} partitions, or delete it; then run `bridge "
-            "cursors reanchor`",
+            f"recreate it with {partitions}, or delete it; then run `bridge cursors reanchor`",
             code="topic-changed",
         )
     if _HEADS.fullmatch(stored.name):
+        counted = count_of(stored.partitions, "partition")
         raise OperatorError(
             f"{_counts(stored, found)}: the published heads would be looked up in other partitions",
-            f"restore it with {stored.partitions} partitions, or delete the journal's topics and "
-            "publish it again",
+            f"restore it with {counted}, or delete the journal's topics and publish it again",
             code="topic-changed",
         )
 
 
 def _counts(stored: TopicIdentity, found: TopicFacts) -> str:
-    return (
-        f"topic {stored.name} has {found.partitions} partitions, the cursor knows "
-        f"{stored.partitions}"
-    )
+    partitions = count_of(found.partitions, "partition")
+    return f"topic {stored.name} has {partitions}, the cursor knows {stored.partitions}"

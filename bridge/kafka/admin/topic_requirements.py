@@ -9,6 +9,7 @@ from contextlib import suppress
 from functools import cache
 from typing import NamedTuple
 
+from bridge.core.plurals import count_of
 from bridge.errors import BridgeError, SetupError
 from bridge.kafka.admin.topic_settings import IN_SYNC, UNCLEAN_ELECTIONS, in_sync_settings
 from bridge.logs import get_logger
@@ -64,10 +65,8 @@ def uneven_partitions(topic: TopicFacts, shards: int) -> str | None:
     """Return why two shards would share a partition of a tag topic; None if they would not."""
     if topic.partitions % shards == 0:
         return None
-    return (
-        f"topic {topic.name} has {topic.partitions} partitions, which relay.shards={shards} "
-        "does not divide"
-    )
+    partitions = count_of(topic.partitions, "partition")
+    return f"topic {topic.name} has {partitions}, which relay.shards={shards} does not divide"
 
 
 class TopicRisk(NamedTuple):

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from confluent_kafka import KafkaException, Producer
 
+from bridge.core.plurals import count_of
 from bridge.errors import UnavailableError
 from bridge.kafka.client.errors import outage
 
@@ -58,7 +59,7 @@ def undelivered_error(
         replicas: the partitions that are known to exist.
         cause: the last error, if one is known.
     """
-    what = f"{records} records were not delivered in time"
+    what = f"{count_of(records, 'record was', 'records were')} not delivered in time"
     hint = "check that the brokers are up and reachable"
     if cause:
         what = f"{what}: {cause}"
@@ -82,4 +83,5 @@ def _problems(
         elif not found.has_leader:
             yield f"{topic}[{number}] has no leader"
         elif found.in_sync < found.assigned:
-            yield f"{topic}[{number}] has {found.in_sync} of {found.assigned} replicas in sync"
+            counted = count_of(found.assigned, "replica")
+            yield f"{topic}[{number}] has {found.in_sync} of {counted} in sync"

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from bridge.core.model.parking import ReleaseRequest
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError
 from bridge.kafka.client.admin_calls import POLL_S, BrokerWait
 from bridge.kafka.client.errors import kafka_errors, outage
@@ -59,9 +60,9 @@ class KafkaParkedStore:
         with kafka_errors(f"reading the parked entities in {self._log.display_name}"):
             end = self._log.checked_end(self._next, stable=stable)
             if end < self._next:
+                records = count_of(self._next, "record")
                 raise OperatorError(
-                    f"{self._log.display_name} ends at offset {end}, it had {self._next} records "
-                    "before",
+                    f"{self._log.display_name} ends at offset {end}, it had {records} before",
                     "the topic was deleted and recreated: the state of parked entities is "
                     "lost; restore it",
                     code="state-lost",

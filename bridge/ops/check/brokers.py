@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 from bridge.admin.check_result import CheckResult
 from bridge.admin.context import JournalContext
+from bridge.core.plurals import count_of
 from bridge.errors import BridgeError, ConfigError, SetupError, UnavailableError
 from bridge.kafka.acl.errors import AclError
 from bridge.kafka.acl.probe import denied_acls
@@ -50,7 +51,8 @@ def check_brokers(topics: KafkaTopics) -> Iterator[CheckResult]:
     problems = [p for broker, found in brokers.items() for p in broker_problems(broker, found)]
     yield from problems
     if not problems:
-        yield CheckResult("ok", ABOUT, f"{len(brokers)} brokers, transactions as required")
+        counted = count_of(len(brokers), "broker")
+        yield CheckResult("ok", ABOUT, f"{counted}, transactions as required")
 
 
 def broker_problems(broker: str, settings: Mapping[str, str]) -> Iterator[CheckResult]:

@@ -6,6 +6,7 @@ from itertools import groupby
 from bridge.admin.check_result import CheckResult, catch_errors
 from bridge.config import Config, Journal, Topics
 from bridge.config.security import KafkaSecurity
+from bridge.core.plurals import count_of
 from bridge.kafka.factory import kafka_settings, topic_names
 from bridge.kafka.produce.choice import librdkafka_reason
 from bridge.ops.check.schemas import check_folder
@@ -51,7 +52,7 @@ def _publisher(config: Config) -> Iterator[CheckResult]:
 
 def _topics(topics: Topics) -> str:
     complete = f", all events to {topics.all}" if topics.all else ""
-    return f"topics {topics.name}, {topics.partitions} partitions{complete}"
+    return f"topics {topics.name}, {count_of(topics.partitions, 'partition')}{complete}"
 
 
 def colliding_topics(names: Iterable[str]) -> list[tuple[str, str]]:

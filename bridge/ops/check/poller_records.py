@@ -11,6 +11,7 @@ from bridge.adopt.learning.evidence import Evidence
 from bridge.adopt.learning.proof import prove
 from bridge.adopt.learning.sources import MAJORITY
 from bridge.config.journal import Journal
+from bridge.core.plurals import count_of
 from bridge.errors import BridgeError
 
 __all__ = ["check_poller_records"]
@@ -42,7 +43,8 @@ def check_poller_records(context: JournalContext) -> Iterator[CheckResult]:
         else:
             yield CheckResult("ok", about, str(proof))
     if repeated := _repeated_rows(context.journal, evidence):
-        what = f"the relay would publish at least {repeated} rows again that the poller has sent"
+        rows = count_of(repeated, "row")
+        what = f"the relay would publish at least {rows} again that the poller has sent"
         yield CheckResult("warning", about, what, _REPEAT_HINT)
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from bridge.admin.check_result import CheckResult
 from bridge.config import Config
 from bridge.config.schema_registry import SubjectStrategy
+from bridge.core.plurals import count_of
 from bridge.kafka.factory import literal_tags, topic_names
 from bridge.kafka.schema_registry.client import ReadOnlyError, RegistryClient, SchemaRefusedError
 from bridge.kafka.schema_registry.schema_ids import subject_of
@@ -49,7 +50,7 @@ def check_registry(config: Config) -> Iterator[CheckResult]:
     """Check that the registry answers. Raises its errors."""
     with closing(RegistryClient(config.schema_registry)) as client:
         count = len(client.subjects())
-    yield CheckResult("ok", "schema registry", f"reachable, with {count} subjects")
+    yield CheckResult("ok", "schema registry", f"reachable, with {count_of(count, 'subject')}")
 
 
 def check_subjects(

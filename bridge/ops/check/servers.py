@@ -24,6 +24,7 @@ from bridge.adopt.configured import table_risks
 from bridge.adopt.discover.differences import zone_problems
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
+from bridge.core.plurals import count_of
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.health import JournalHealth, Lag
 from bridge.journals.registry import open_outbox_table
@@ -118,7 +119,7 @@ def _check_clean_up(context: JournalContext) -> Iterator[CheckResult]:
         what = "the clean-up never deletes the rows whose `columns.timestamp` is NULL"
         yield CheckResult("warning", about, what, "set their time, and give the column a default")
     if (report := clean_up_report(context)) and report.kept.get("refused") and report.error:
-        what = f"the clean-up keeps {report.kept['refused']} rows: {report.error}"
+        what = f"the clean-up keeps {count_of(report.kept['refused'], 'row')}: {report.error}"
         yield CheckResult("warning", about, what, report.hint)
 
 
@@ -235,7 +236,8 @@ class _JournalTopics:
         yield from catch_errors(self._about, self._check_start(found[0].cursor))
         shards = self._context.config.relay.shards
         if any(stored.cursor.shards != shards for stored in found):
-            what = f"it has {found[0].cursor.shards} shards, the configuration says {shards}"
+            counted = count_of(found[0].cursor.shards, "shard")
+            what = f"it has {counted}, the configuration says {shards}"
             hint = "set relay.shards to that, or change it with `bridge cursors reshard`"
             yield CheckResult("error", self._about, what, hint)
         if mismatch is not None:

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from bridge.admin.check_result import CheckResult, result_of_error
 from bridge.core.model.cursor import TopicIdentity
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.health import Lag
 from bridge.kafka.admin.topic_identity import require_same_topic
@@ -37,7 +38,8 @@ def check_compacted_topic(
         what = f"{kind} topic {facts.name} has cleanup.policy={policy}: each {kind} can be deleted"
         yield CheckResult("error", about, what, "set cleanup.policy=compact, and nothing else")
     if facts.partitions < partitions:
-        what = f"{kind} topic {facts.name} has {facts.partitions} partitions, expected {partitions}"
+        counted = count_of(facts.partitions, "partition")
+        what = f"{kind} topic {facts.name} has {counted}, expected {partitions}"
         hint = "`bridge cursors reshard` changes the number of shards"
         yield CheckResult("error", about, what, hint)
     if policy == "compact" and facts.partitions >= partitions:
@@ -97,7 +99,8 @@ def check_tag_topic(
         findings.append(CheckResult("note", about, what, _UNLIMITED["retention.ms"]))
     yield from findings
     if not findings:
-        yield CheckResult("ok", about, f"topic {facts.name}, {facts.partitions} partitions")
+        partitions = count_of(facts.partitions, "partition")
+        yield CheckResult("ok", about, f"topic {facts.name}, {partitions}")
 
 
 def _policy(about: str, facts: TopicFacts, *, compacted: bool) -> Iterator[CheckResult]:

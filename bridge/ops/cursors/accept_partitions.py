@@ -11,6 +11,7 @@ from bridge.config import Config
 from bridge.core.model.cursor import Cursor, PartitionSwitch, TopicIdentity
 from bridge.core.model.partition_history import switched
 from bridge.core.model.sharding import Shard
+from bridge.core.plurals import count_of
 from bridge.core.relay.effects import Failed
 from bridge.core.relay.resharding import unfinished
 from bridge.errors import SetupError, UnavailableError
@@ -103,9 +104,10 @@ class PartitionUpdater:
 
     def _require_even(self, topic: TopicFacts, shards: int) -> None:
         if topic.partitions % shards and topic.name != self._parked_topic:
+            partitions = count_of(topic.partitions, "partition")
             raise SetupError(
-                f"topic {topic.name} has {topic.partitions} partitions, which {shards} shards do "
-                "not divide: two of them would write to one partition",
+                f"topic {topic.name} has {partitions}, which {shards} shards do not divide: two "
+                "of them would write to one partition",
                 f"raise its partition count to {topic.partitions + -topic.partitions % shards}, "
                 "then run this again",
                 code="topic-settings",

@@ -10,6 +10,7 @@ from bridge.admin.fenced_commit import CursorUpdate, commit_fenced
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import Position
+from bridge.core.plurals import count_of
 from bridge.core.relay.resharding import (
     ReshardPlan,
     alignment_position,
@@ -169,9 +170,10 @@ class Resharder:
         found = self._context.topics.facts(sorted(names - {self._parked_topic}))
         for facts in found.values():
             if facts.partitions % self._shards:
+                partitions = count_of(facts.partitions, "partition")
                 raise SetupError(
-                    f"topic {facts.name} has {facts.partitions} partitions, which {self._shards} "
-                    "shards do not divide: two of them would write to one partition",
+                    f"topic {facts.name} has {partitions}, which {self._shards} shards do not "
+                    "divide: two of them would write to one partition",
                     "choose a number of shards that divides the partitions of every topic",
                     code="topic-settings",
                 )

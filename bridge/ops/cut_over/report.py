@@ -4,9 +4,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, ClassVar
 
+from bridge.core.plurals import agreeing
 from bridge.ops.cut_over.outcome import RowOutcome
 from bridge.reconcile.index import RowEntry
-from bridge.reconcile.report import Example, Findings, ReportKind, shown_id
+from bridge.reconcile.report import Doubt, Example, Findings, ReportKind, shown_id
 
 __all__ = ["CutOverReport", "example_of"]
 
@@ -21,11 +22,13 @@ class CutOverReport(Findings[ReportKind], ABC):
 
     Attributes:
         undecided: the kinds that need ``--if-unknown``, with the message and the hint of each.
+        noun: what the kinds count; each kind's meaning follows it.
         records: the committed records of other producers, also those of other services.
         repetitions: those that their producer has duplicated.
     """
 
-    undecided: ClassVar[Mapping[ReportKind, tuple[str, str]]]
+    undecided: ClassVar[Mapping[ReportKind, Doubt]]
+    noun: ClassVar[str]
     records = 0
     repetitions = 0
 
@@ -58,8 +61,9 @@ class CutOverReport(Findings[ReportKind], ABC):
 
     def _counted(self, always: Collection[ReportKind]) -> Iterator[tuple[object, str]]:
         for kind in self._kinds:
-            if self.count(kind) or kind in always:
-                yield self.count(kind), kind.meaning
+            count = self.count(kind)
+            if count or kind in always:
+                yield count, f"{agreeing(count, self.noun)} {kind.meaning}"
             yield from (("", f"  {line}") for line in self._named(kind))
 
     @abstractmethod

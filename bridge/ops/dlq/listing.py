@@ -12,6 +12,7 @@ from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.partition_history import PartitionHistory
 from bridge.core.model.rows import persistence_id_bytes
+from bridge.core.plurals import count_of
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.consume.tail import read_partition
 from bridge.records.dead_letters import PAYLOAD_HEADER, REASON_HEADER, SIZE_HEADER
@@ -89,13 +90,16 @@ def parked_json(ledger: ParkedLedger) -> dict[str, Any]:
 def parked_text(journal: str, ledger: ParkedLedger, now_ms: int) -> str:
     """Format the ledger for the terminal."""
     summary = summary_of(ledger)
-    lines = [f"journal {journal}: {summary.entities} entities parked, {summary.events} events wait"]
+    entities = count_of(summary.entities, "entity", "entities")
+    events = count_of(summary.events, "event waits", "events wait")
+    lines = [f"journal {journal}: {entities} parked, {events}"]
     for entity in _oldest_first(ledger):
         requested = ", release requested" if entity.key in ledger.requests else ""
         since = age((now_ms - entity.parked_at_ms) / 1000)
+        counted = count_of(entity.count, "event")
         lines.append(
-            f"  {entity_name(entity)}: {entity.count} events from sequence number "
-            f"{entity.first}, parked {since} ago{requested}"
+            f"  {entity_name(entity)}: {counted} from sequence number {entity.first}, parked "
+            f"{since} ago{requested}"
         )
         lines.append(f"    {printable(entity.reason)}")
     for (pid, number), request in ledger.discarded.items():

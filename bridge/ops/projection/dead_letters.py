@@ -5,6 +5,7 @@ from dataclasses import asdict
 from typing import Any
 
 from bridge.admin.text import age, printable
+from bridge.core.plurals import count_of
 from bridge.errors import ConfigError
 from bridge.projections.hints import command
 from bridge.projections.stores.control import SkippedEvent, WaitingEntity
@@ -54,10 +55,12 @@ def dead_letter_lines(
 ) -> Iterator[str]:
     """Format the waiting entities and the audit records."""
     letters = sum(entity.events for entity in waiting)
-    yield f"{len(waiting)} entities wait, with {letters} dead letters"
+    entities = count_of(len(waiting), "entity waits", "entities wait")
+    yield f"{entities}, with {count_of(letters, 'dead letter')}"
     for first, events in waiting:
         since = age((now_ms - first.at_ms) / 1000)
-        yield f"  {event_name(first.event)} and {events - 1} later events, since {since} ago"
+        counted = count_of(events - 1, "later event")
+        yield f"  {event_name(first.event)} and {counted}, since {since} ago"
         yield printable(f"    {first.error or 'it has not been tried yet'}")
     for skip in skipped:
         what = f"{skip.topic}[{skip.partition}] offset {skip.offset}"

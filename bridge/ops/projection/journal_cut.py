@@ -17,6 +17,7 @@ from bridge.admin.context import JournalContext
 from bridge.admin.fenced_commit import cursors_in_use
 from bridge.admin.progress import ProgressCallback
 from bridge.core.model.rows import EncodedRowKey
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError
 from bridge.ops.projection.journal_events import JournalEvents
 from bridge.ops.projection.topics import SubscribedTopics
@@ -130,9 +131,10 @@ class JournalCut:
 
         # This comes first, because the record of a changed row looks like that of a deleted one.
         if unreadable := events.counts.unreadable:
+            rows = count_of(unreadable, "row was", "rows were")
             raise self._refusal(
-                f"{unreadable} rows were deleted while they were being read, or the trigger "
-                "has not numbered them: their id, key or payload was changed, or they bypassed it",
+                f"{rows} deleted while being read, or not numbered by the trigger: the id, key or "
+                "payload was changed, or the insert bypassed it",
                 f"run this again if `bridge verify` lists none as missing. Otherwise {_RENUMBER}. "
                 f"Or undo the change, or {_ACCEPT_LOSS}",
             )
@@ -157,9 +159,8 @@ class JournalCut:
             # Its records have no event id. They may repeat, and may spell a key otherwise.
             keys = events.count_foreign_keys()
             if keys > events.spool.count_entities():
-                raise self._unproven(
-                    f"other producers' records have {keys} keys, and its rows fewer"
-                )
+                counted = count_of(keys, "key")
+                raise self._unproven(f"other producers' records have {counted}, and its rows fewer")
             if surplus := history.surplus_of_poller:
                 raise self._unproven(
                     f"other producers' records outnumber the poller's rows by {surplus}"
@@ -167,7 +168,8 @@ class JournalCut:
         elif cut_over is not None:
             without_row = events.count_foreign_without_row() - events.counts.unknown
             if without_row > 0:
-                raise self._unproven(f"{without_row} events in Debezium's records have no row")
+                counted = count_of(without_row, "event")
+                raise self._unproven(f"Debezium's records have {counted} with no row")
 
     def _incomplete(self, evidence: str) -> OperatorError:
         return self._refusal(f"events were deleted: {evidence}", f"restore them, or {_ACCEPT_LOSS}")

@@ -6,6 +6,7 @@ from typing import Any
 
 from bridge.admin.text import age, columns, printable
 from bridge.config import Config
+from bridge.core.plurals import count_of
 from bridge.core.projection.offsets import StoredOffset
 from bridge.kafka.acl.required import projection_group_name
 from bridge.kafka.consume.membership import GroupInspector
@@ -60,7 +61,8 @@ def status_lines(status: Mapping[str, Any], now_ms: int) -> Iterator[str]:
     """Format the result of `projection_status`."""
     yield "projection {projection}: lag {lag}, {dead_letters} dead letters".format_map(status)
     if rebuild := status["rebuild"]:
-        yield f"  incomplete: a rebuild from the journal has {rebuild['events_left']} events left"
+        events = count_of(rebuild["events_left"], "event")
+        yield f"  incomplete: a rebuild from the journal has {events} left"
         yield "    workers wait for it; if `reset --from-journal` has ended, run it again"
         if rebuild["error"]:
             yield f"    {error_line(rebuild['error'], now_ms)}"

@@ -10,6 +10,7 @@ from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import LossCause
+from bridge.core.plurals import count_of
 from bridge.errors import BridgeError, FencedError, OperatorError
 from bridge.journals.registry import open_health
 from bridge.journals.shared.restores.witness import FlushedError
@@ -107,9 +108,10 @@ class _UnattendedReanchorer(Reanchorer):
             cursor.identity.system == self._start.cursor.identity.system for cursor in self._cursors
         )
         if not matched or (not same_system and matched <= lost):
+            records = count_of(matched, "published record")
             raise OperatorError(
-                f"the database holds the events of {matched} published records and lacks those of "
-                f"{lost}, so it may be an empty or unrelated one",
+                f"the database holds the events of {records} and lacks those of {lost}, so it may "
+                "be an empty or unrelated one",
                 "check the journal's url first",
                 code="reanchor-refused",
             )

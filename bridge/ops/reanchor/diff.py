@@ -14,6 +14,7 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import is_rewritten
 from bridge.core.compare.order import is_later
 from bridge.core.model.cursor import Cursor
+from bridge.core.plurals import count_of
 from bridge.journals.ports.verify import RowState
 from bridge.journals.shared.restores.witness import (
     AFTER_FLUSH,
@@ -359,9 +360,10 @@ class TopicDiff:
         with closing(self._context.open_health()) as health:
             problem = health.identity_problem(unknown)
         if isinstance(problem, FlushedProblem):
+            records = count_of(lost, "record")
             raise FlushedError(
-                f"journal {self._context.name}: {FLUSHED}, and lacks the events of all {lost} "
-                "records in its topics; projections would apply these deleted events again",
+                f"journal {self._context.name}: {FLUSHED}, and lacks every event of the {records} "
+                "in its topics; projections would apply these deleted events again",
                 AFTER_FLUSH,
                 code="reanchor-refused",
             )

@@ -4,6 +4,7 @@ from contextlib import closing
 
 from bridge.admin.context import JournalContext
 from bridge.core.model.rows import persistence_id_bytes
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.heads import ListsEntities
 from bridge.kafka.factory import published_heads
@@ -38,10 +39,15 @@ def require_no_entity_behind(context: JournalContext) -> None:
             if (first := next(behind, None)) is None:
                 return
             count, (pid, published) = 1 + sum(1 for _ in behind), first
+            entities = count_of(
+                count,
+                "entity is behind its published head",
+                "entities are behind their published heads",
+            )
             raise OperatorError(
-                f"journal {context.name}: {count:,} entities are behind their published heads, "
-                f"such as {shortened(repr(pid))}, which ends at {_last_number(index, pid)} and is "
-                f"published up to {published}: it is not the same history",
+                f"journal {context.name}: {entities}, such as {shortened(repr(pid))}, which ends "
+                f"at {_last_number(index, pid)} and is published up to {published}: it is not the "
+                "same history",
                 "if they were erased on purpose, record their events as deleted (see 'Erased "
                 f"entities' in the manual); {START_OVER}",
                 code="reanchor-refused",

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor, furthest_behind
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError
 from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.poller_note import parse_note, sent_up_to
@@ -47,9 +48,10 @@ class LogLoss:
             or_marked: follows "deleted" in the hint, if a row with a mark counts as deleted.
         """
         if self.deleted:
+            events = count_of(self.deleted, "event")
             raise OperatorError(
-                f"journal {journal}: re-anchoring would drop {self.deleted} events that only the "
-                "log holds, and that are not known to be published",
+                f"journal {journal}: re-anchoring would drop {events} that only the log holds, "
+                "and that may be unpublished",
                 "if a relay can run, stop the writers and run `bridge relay --until-caught-up` "
                 "first; or add --drop-events",
                 code="reanchor-refused",
@@ -92,8 +94,8 @@ def describe_marked_rows(context: JournalContext) -> list[str]:
         note, now = parse_note(table.noted_marks()), table.marks()
     if not now.sent:
         return []
-    then = f" ({note.sent} were at the first `bridge init`)" if note else ""
-    counted = f"{now.sent} rows are marked as sent{then}"
+    then = f" ({count_of(note.sent, 'was', 'were')} at the first `bridge init`)" if note else ""
+    counted = f"{count_of(now.sent, 'row is', 'rows are')} marked as sent{then}"
     if (newest := sent_up_to(note, layout)) is None:
         return [
             f"not compared: {counted}, and no id or time shows which are newer; any that were "

@@ -23,6 +23,7 @@ from bridge.journals.registry import open_outbox_state, trigger_numbers_events
 from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.log_loss import LogLoss, describe_marked_rows, find_log_loss
 from bridge.ops.reanchor.report import Difference, DiffReport
+from bridge.reconcile.report import Doubt
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.verification.run import verify
 from bridge.records.cut_over import POLLER_NOTE
@@ -48,34 +49,53 @@ _WITHOUT_TRIGGER = (
     "are lost"
 )
 _UNDECIDED = {
-    Difference.UNKNOWN_ID: (
-        "rows may be the events of published records, or new ones: they have a record's id or "
-        "its content, but neither a UUID nor a time shows that they are the same",
-        "add `--if-unknown skip` if the relay had published them, as is usual after their payloads "
-        "were migrated or redacted, or `--if-unknown publish` if they are new, as after the ids "
-        "have restarted; `--dry-run --report FILE` lists them",
+    Difference.UNKNOWN_ID: Doubt(
+        one="row may be the event of a published record, or a new one",
+        many="rows may be the events of published records, or new ones",
+        why=(
+            ": the id or the content is a record's, but neither a UUID nor a time shows that they "
+            "are the same"
+        ),
+        hint=(
+            "add `--if-unknown skip` if the relay had published them, as is usual after their "
+            "payloads were migrated or redacted, or `--if-unknown publish` if they are new, as "
+            "after the ids have restarted; `--dry-run --report FILE` lists them"
+        ),
     ),
-    Difference.UNKNOWN_AGE: (
-        "rows have no record, and may predate `start: now`: they have no id or time above those at "
-        "the first `bridge init`, but may have been committed later",
-        "add `--if-unknown publish`, which also publishes the rows from before the first "
+    Difference.UNKNOWN_AGE: Doubt(
+        one="row has no record",
+        many="rows have no record",
+        why=(
+            ", and may predate `start: now`: neither id nor time is above those at the first "
+            "`bridge init`, but the commit may have come later"
+        ),
+        hint="add `--if-unknown publish`, which also publishes the rows from before the first "
         "`bridge init` unless you delete them first, or `--if-unknown skip`, which loses the later "
         "ones; `--dry-run --report FILE` lists them",
     ),
-    Difference.UNKNOWN_ORDER: (
-        "rows have no record in their compacted topic, and nothing shows which event of their key "
-        "is the last: they have no rising id, and no times more than 5 s apart",
-        "add `--if-unknown skip`, which leaves those keys as they are, or `--if-unknown publish`, "
-        "which takes the table's order. That may be random, and end a key on an older state or "
-        "bring it back. Then let the application write each key's current state again; "
-        "`--dry-run --report FILE` lists the keys",
+    Difference.UNKNOWN_ORDER: Doubt(
+        one="row has no record in its compacted topic",
+        many="rows have no record in their compacted topic",
+        why=(
+            ", and nothing shows which event of the key is the last: there is no rising id, and "
+            "no times more than 5 s apart"
+        ),
+        hint=(
+            "add `--if-unknown skip`, which leaves those keys as they are, or `--if-unknown "
+            "publish`, which takes the table's order. That may be random, and end a key on an "
+            "older state or bring it back. Then let the application write each key's current "
+            "state again; `--dry-run --report FILE` lists the keys"
+        ),
     ),
-    Difference.UNKNOWN: (
-        "events have no record, but the topics' first records were deleted, so it is unknown "
-        "whether they were published",
-        "add `--if-unknown skip` if the relay had published them, or `--if-unknown publish`, which "
-        "may duplicate them; `--dry-run --report FILE` lists them. After `pg_upgrade` or a planned "
-        "failover, use --same-history",
+    Difference.UNKNOWN: Doubt(
+        one="event has no record",
+        many="events have no record",
+        why=", but the topics' first records were deleted, so it is unknown whether there was one",
+        hint=(
+            "add `--if-unknown skip` if the relay had published them, or `--if-unknown publish`, "
+            "which may duplicate them; `--dry-run --report FILE` lists them. After `pg_upgrade` "
+            "or a planned failover, use --same-history"
+        ),
     ),
 }
 """The differences that need ``--if-unknown``, with the message and the hint of each."""

@@ -2,29 +2,69 @@
 
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError
 from bridge.reconcile.history import HistoryCounts
 
 __all__ = ["ReplayCounts"]
 
+
+class _Reason(NamedTuple):
+    """The words after a count of events that are left out, and the remedy if there is one."""
+
+    one: str
+    many: str
+    remedy: str = ""
+
+    def text(self, count: int) -> str:
+        counted = count_of(count, self.one, self.many)
+        return f"{counted}; {self.remedy}" if self.remedy else counted
+
+
 _LEFT_OUT: Final = {
-    "parked": "parked events; release them with `bridge dlq replay`, and run this again",
-    "discarded": "events that an operator has discarded",
-    "marked_sent": "rows that a poller has marked as sent; "
-    "--include-sent sends them to a new topic",
-    "deleted": "events whose rows are gone; the journal's topics still have their records",
-    "without_topic": "events without a topic; `topics.include` or `topics.all` gives them one",
-    "repeated": "rows that repeat another row's event id, key and payload",
-    "unknown_order": "rows without a record, whose order within their key is unknown; "
-    "`--if-unknown publish` sends them in the backfill's order",
-    "unknown_id": "rows that may or may not be the event of a record with their id or content; "
-    "`--if-unknown publish` sends them under that record's sequence number",
-    "unreadable": "rows that were deleted meanwhile, or that the trigger has not numbered, as "
-    "after a change of their id, key or payload; `bridge verify` lists the latter",
+    "parked": _Reason(
+        "parked event", "parked events", "run `bridge dlq replay`, and then this again"
+    ),
+    "discarded": _Reason(
+        "event that an operator has discarded", "events that an operator has discarded"
+    ),
+    "marked_sent": _Reason(
+        "row that a poller has marked as sent",
+        "rows that a poller has marked as sent",
+        "--include-sent sends such rows to a new topic",
+    ),
+    "deleted": _Reason(
+        "event whose row is gone",
+        "events whose rows are gone",
+        "the journal's topics still have the records",
+    ),
+    "without_topic": _Reason(
+        "event without a topic",
+        "events without a topic",
+        "`topics.include` or `topics.all` gives such events one",
+    ),
+    "repeated": _Reason(
+        "row that repeats another row's event id, key and payload",
+        "rows that repeat another row's event id, key and payload",
+    ),
+    "unknown_order": _Reason(
+        "row without a record, whose order within its key is unknown",
+        "rows without a record, whose order within their key is unknown",
+        "`--if-unknown publish` sends such rows in the backfill's order",
+    ),
+    "unknown_id": _Reason(
+        "row that may or may not be the event of a record with its id or content",
+        "rows that may or may not be the event of a record with their id or content",
+        "`--if-unknown publish` sends such rows under that record's sequence number",
+    ),
+    "unreadable": _Reason(
+        "row that was deleted meanwhile, or that the trigger has not numbered",
+        "rows that were deleted meanwhile, or that the trigger has not numbered",
+        "`bridge verify` lists the latter, whose id, key or payload may have been changed",
+    ),
 }
-"""Each reason for leaving an event out, with its remedy if there is one."""
 
 _UNINTENDED: Final = ("parked", "marked_sent", "deleted", "unreadable")
 """The other reasons lose no event, or follow from the configuration or an operator's decision."""
@@ -54,7 +94,7 @@ class ReplayCounts(HistoryCounts):
     def require_nothing_missing(self, topic: str) -> None:
         """Raise `OperatorError` if the topic lacks, or may lack, events that were asked for."""
         missing = [reason for reason in _UNINTENDED if getattr(self, reason)]
-        reasons = [f"{getattr(self, reason)} {_LEFT_OUT[reason]}" for reason in missing]
+        reasons = [_LEFT_OUT[reason].text(getattr(self, reason)) for reason in missing]
         if self.may_lack_more:
             reasons.append(f"any {_UNCOUNTED}")
         if reasons:
@@ -74,10 +114,10 @@ class ReplayCounts(HistoryCounts):
     def remarks(self, *, has_finished: bool) -> Iterator[str]:
         """Yield a line for each reason why the topic gets fewer events than one may expect."""
         if self.already_sent:
-            yield f"left out: {self.already_sent} events that the topic has already"
-        for reason, meaning in _LEFT_OUT.items():
-            if count := getattr(self, reason):
-                yield f"left out: {count} {meaning}"
+            yield f"left out: {count_of(self.already_sent, 'event')} that the topic has already"
+        for field_name, reason in _LEFT_OUT.items():
+            if count := getattr(self, field_name):
+                yield f"left out: {reason.text(count)}"
         if self.may_lack_more:
             yield f"not counted: {_UNCOUNTED}"
         if has_finished and not (self.selected or self.left_out):

@@ -8,6 +8,7 @@ from bridge.config.models import Watermark
 from bridge.core.model.discovery_stats import DiscoveryStats
 from bridge.core.model.lateness import bucket_ms
 from bridge.core.model.positions import Position, WatermarkPosition
+from bridge.core.plurals import count_of
 
 __all__ = ["DiscoveryStatus", "discovery_json", "discovery_lines", "discovery_of"]
 
@@ -67,16 +68,20 @@ def discovery_lines(discovery: DiscoveryStatus) -> Iterator[tuple[str, str]]:
     if stats.lateness.samples:
         quantiles = ", ".join(f"{name} {ms:,} ms" for name, ms in _quantiles(stats))
         yield "lateness", f"at most {quantiles} ({stats.lateness.samples:,} samples)"
-    yield "expired", f"{stats.given_up:,} sequence numbers; {stats.marked_late:,} arrived later"
+    numbers = count_of(stats.given_up, "sequence number")
+    yield "expired", f"{numbers}; {stats.marked_late:,} arrived later"
     if stats.deleted:
-        yield "deleted", f"{stats.deleted:,} unpublished events: see deleted_unpublished in the log"
+        events = count_of(stats.deleted, "unpublished event")
+        yield "deleted", f"{events}: see deleted_unpublished in the log"
     if stats.ahead:
         ahead = f"up to {stats.ahead_ms:,} ms ahead of the store's clock"
-        yield "clock skew", f"{stats.ahead:,} events were {ahead}: see clock_ahead in the log"
+        counted = count_of(stats.ahead, "event was", "events were")
+        yield "clock skew", f"{counted} {ahead}: see clock_ahead in the log"
     if stats.sweep_ms:
         yield "sweep", f"the last one took {stats.sweep_ms:,} ms"
     if stats.feeds_lost:
-        yield "stream", f"lost {stats.feeds_lost:,} times: see change_stream_lost in the log"
+        times = count_of(stats.feeds_lost, "time")
+        yield "stream", f"lost {times}: see change_stream_lost in the log"
     for advice in _advice(discovery):
         yield "advice", advice
 

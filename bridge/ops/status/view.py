@@ -10,9 +10,10 @@ from bridge.admin.health.clean_up import clean_up_text
 from bridge.admin.health.parked import ParkedSummary
 from bridge.admin.health.slot import retained_wal_text, switchover_json, switchover_text
 from bridge.admin.losses import describe_loss, loss_hint, losses_json
-from bridge.admin.text import age, at_least, columns
+from bridge.admin.text import age, columns, row_count
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import GapsPosition
+from bridge.core.plurals import count_of
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize
 from bridge.ops.status.collect import JournalStatus
 from bridge.ops.status.discovery import discovery_json, discovery_lines
@@ -110,9 +111,9 @@ def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
 
 def _unseen_lines(status: JournalStatus) -> Iterator[tuple[str, str]]:
     if status.bypassed is not None:
-        yield "bypassed", at_least(status.bypassed, status.bypassed >= BYPASSED_LIMIT)
+        yield "bypassed", row_count(status.bypassed, status.bypassed >= BYPASSED_LIMIT)
     if status.unmatched:
-        yield "unmatched", at_least(status.unmatched, status.unmatched >= BYPASSED_LIMIT)
+        yield "unmatched", row_count(status.unmatched, status.unmatched >= BYPASSED_LIMIT)
 
 
 def _blocker_lines(status: JournalStatus) -> Iterator[tuple[str, str]]:
@@ -146,7 +147,7 @@ def _lost_lines(lost: LostEvents | None, now_ms: int) -> Iterator[tuple[str, str
     shown = ", ".join(f"{pid!r}/{number}" for pid, number in lost.events[:_SHOWN_LOST])
     more = "; --json lists more" if lost.count > _SHOWN_LOST else ""
     since = age((now_ms - lost.at_ms) / 1000)
-    yield "LOST", f"{lost.count} published events, found {since} ago: {shown}{more}"
+    yield "LOST", f"{count_of(lost.count, 'published event')}, found {since} ago: {shown}{more}"
 
 
 def _loss_lines(status: JournalStatus) -> Iterator[tuple[str, str]]:
@@ -166,8 +167,9 @@ def _missing_text(missing: IdRanges) -> str:
         return "no id"
     shown = [str(first) if first == last else f"{first} to {last}" for first, last in ranges]
     more = len(missing.ranges) - len(ranges)
-    listed = ", ".join(shown) + (f" and {more} more ranges" if more else "")
-    return f"{missing.size} ids ({listed}): awaited as long as a transaction may hold them"
+    listed = ", ".join(shown) + (f" and {count_of(more, 'more range')}" if more else "")
+    ids = count_of(missing.size, "id")
+    return f"{ids} ({listed}): awaited as long as a transaction may hold them"
 
 
 def _lag_json(lag: Lag, now_ms: int) -> dict[str, Any]:
@@ -176,7 +178,7 @@ def _lag_json(lag: Lag, now_ms: int) -> dict[str, Any]:
 
 
 def _lag_text(lag: Lag, now_ms: int) -> str:
-    rows = f"{at_least(lag.rows, lag.at_least)} rows"
+    rows = row_count(lag.rows, lag.at_least)
     if lag.oldest_ms is None:
         return rows
     return f"{rows}, the oldest event is {age((now_ms - lag.oldest_ms) / 1000)} old"
@@ -184,7 +186,7 @@ def _lag_text(lag: Lag, now_ms: int) -> str:
 
 def _outbox_text(outbox: OutboxSize) -> str:
     """Format the size. List the readers only if there are several: each can delay purging."""
-    parts = [f"{at_least(outbox.rows, outbox.at_least)} rows"]
+    parts = [row_count(outbox.rows, outbox.at_least)]
     if outbox.bytes is not None:
         parts.append(f"{outbox.bytes / 1_000_000:,.1f} MB")
     if len(outbox.readers) > 1:
@@ -206,10 +208,9 @@ def _parked_text(parked: ParkedSummary, now_ms: int) -> str:
     if parked.oldest_ms is None:
         return "nothing"
     since = age((now_ms - parked.oldest_ms) / 1000)
-    return (
-        f"{parked.entities} entities, {parked.events} events, the oldest for {since}: see "
-        "`bridge dlq list`"
-    )
+    entities = count_of(parked.entities, "entity", "entities")
+    events = count_of(parked.events, "event")
+    return f"{entities}, {events}, the oldest for {since}: see `bridge dlq list`"
 
 
 def _blocker_text(blocker: Blocker) -> str:

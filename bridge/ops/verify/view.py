@@ -8,6 +8,7 @@ from typing import Final
 
 from bridge.admin.losses import describe_losses, loss_hint
 from bridge.admin.text import columns
+from bridge.core.plurals import count_of
 from bridge.ops.verify.watch import Round
 from bridge.reconcile.verification.report import FindingKind, Report
 
@@ -54,7 +55,7 @@ _MAY_BE_LOST: Final = (
 def report_text(report: Report) -> str:
     """Format a report for the terminal."""
     bucket = f", one of {report.buckets} sample buckets" if report.buckets > 1 else ""
-    counts = f"{report.rows} rows, {report.records} records in its topics"
+    counts = f"{count_of(report.rows, 'row')}, {count_of(report.records, 'record')} in its topics"
     lines = [f"journal {report.journal}{bucket}: {counts}", ""]
     rows = [
         (kind.label, report.count(kind), kind.meaning)
@@ -88,6 +89,7 @@ def _not_compared(report: Report) -> str:
 
 
 def _verdict(report: Report) -> str:
+    records = count_of(report.compared, "record that was", "records that were")
     if not report.clean:
         verdict = "journal and topics differ"
     elif report.result == "nothing_compared":
@@ -97,9 +99,9 @@ def _verdict(report: Report) -> str:
     elif report.keys_only:
         verdict = "no difference in keys and order"
     elif report.losses or any(map(report.count, _MAY_BE_LOST)):
-        verdict = f"no difference in the {report.compared:,} records that were compared"
+        verdict = f"no difference in the {records} compared"
     else:
-        verdict = f"journal and topics agree in the {report.compared:,} records that were compared"
+        verdict = f"journal and topics agree in the {records} compared"
     return verdict + _not_compared(report)
 
 
@@ -137,7 +139,7 @@ def text_lines(found: Round) -> Iterator[str]:
         if shown:
             yield f"  → {_ADVICE[kind.key]}"
     bucket = f", bucket {found.bucket + 1} of {found.buckets}" if found.buckets > 1 else ""
-    scope = f"{report.rows:,} rows, {report.records:,} records{bucket}"
+    scope = f"{count_of(report.rows, 'row')}, {count_of(report.records, 'record')}{bucket}"
     verdict = "no difference" if report.clean else "journal and topics differ"
     if report.result == "nothing_compared":
         verdict += f", but {_NOTHING_COMPARED}"

@@ -14,6 +14,7 @@ from typing import Any, Final, Literal, NamedTuple
 from sqlalchemy import Row, delete, func, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError
 from bridge.projections.hints import command
 from bridge.projections.stores import catalog
@@ -151,10 +152,11 @@ class TableCheck:
 
     async def _require_loaded(self, name: str, expected: int) -> None:
         if (found := await catalog.count_rows(self._connection, name)) < expected:
+            rows = count_of(expected, "row")
             raise mismatch(
                 self._projection,
-                f"its offsets were loaded from a dump in which {name} had {expected} rows, but "
-                f"it has {found}, so the read model lacks events before these offsets",
+                f"its offsets were loaded from a dump in which {name} had {rows}, but it has "
+                f"{found}, so the read model lacks events before these offsets",
                 f"load the read model from the same dump with `manage.py loaddata`, or "
                 f"{rebuild(self._projection)}. If you have left the rows out on purpose, "
                 + accept(self._projection),

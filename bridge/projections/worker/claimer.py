@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 
 from bridge.core.model.cursor import TopicIdentity
+from bridge.core.plurals import count_of
 from bridge.core.projection.offsets import PartitionKey, PartitionOwnership, StoredOffset
 from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.admin.log_ranges import LogRange
@@ -131,9 +132,10 @@ class PartitionClaimer:
     async def _stored_unless_rebuilding(self) -> Mapping[PartitionId, StoredOffset]:
         stored = await self._store.stored(self._projection.name)
         if (left := events_left(stored)) is not None:
+            events = count_of(left, "event")
             raise BusyError(
                 f"projection {self._projection.name} waits for {self._from_journal}, which has "
-                f"{left} events left",
+                f"{events} left",
                 "if that command has failed or was killed, run it again",
                 code="projection-rebuilding",
             )
@@ -165,10 +167,10 @@ class PartitionClaimer:
     def _records_deleted(
         self, tp: PartitionId, offset: int, log: LogRange, hint: str
     ) -> OperatorError:
+        records = count_of(log.start - offset, "record at most was", "records at most were")
         return OperatorError(
-            f"projection {self._projection.name}: partition {tp[1]} of topic {tp[0]} begins "
-            f"at offset {log.start}: offsets {offset} to {log.start - 1} are gone, "
-            f"{log.start - offset} records at most were lost",
+            f"projection {self._projection.name}: partition {tp[1]} of topic {tp[0]} begins at "
+            f"offset {log.start}: offsets {offset} to {log.start - 1} are gone, {records} lost",
             hint,
             code="projection-offsets",
         )

@@ -14,6 +14,7 @@ from bridge.core.model.positions import (
     WatermarkPosition,
     WindowPosition,
 )
+from bridge.core.plurals import count_of
 from bridge.core.relay.resharding import unfinished
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.health import JournalHealth
@@ -61,8 +62,9 @@ class TakeoverCheck:
                 raise unfinished(journal, cursor.resharding)
         for cursor in self._cursors:
             if cursor.shards != shards:
+                counted = count_of(cursor.shards, "shard")
                 raise OperatorError(
-                    f"journal {journal} has {cursor.shards} shards, the configuration says "
+                    f"journal {journal} has {counted}, the configuration says "
                     f"relay.shards={shards}",
                     f"set relay.shards={cursor.shards}, or run `bridge cursors reshard --shards "
                     f"{shards}`",

@@ -1,6 +1,7 @@
 """Creates and validates the relay's internal topics, before the first producer is opened."""
 
 from bridge.config import Config
+from bridge.core.plurals import count_of
 from bridge.errors import SetupError
 from bridge.kafka.admin.topics import (
     KafkaTopics,
@@ -42,9 +43,9 @@ def ensure_heads_topic(
     name = heads_topic_name(app, journal)
     facts = _ensure_compacted(topics, name, "heads", shards, partitions)
     if facts.partitions % shards:
+        counted = count_of(facts.partitions, "partition")
         raise SetupError(
-            f"topic {facts.name} has {facts.partitions} partitions, which {shards} shards do not "
-            "divide",
+            f"topic {facts.name} has {counted}, which {shards} shards do not divide",
             "set relay.shards to an N that does, and run `bridge cursors reshard --shards N`",
             code="topic-settings",
         )
@@ -62,9 +63,10 @@ def _ensure_compacted(
     facts, _ = found
     policy = facts.cleanup_policy
     if policy != "compact" or facts.partitions < shards:
+        counted = count_of(facts.partitions, "partition")
         raise SetupError(
-            f"topic {name} has cleanup.policy={policy} and {facts.partitions} partitions, {what} "
-            f"need `compact` and {shards}",
+            f"topic {name} has cleanup.policy={policy} and {counted}, {what} need `compact` and "
+            f"{shards}",
             f"run `bridge cursors reshard --shards {shards}`"
             if policy == "compact"
             else "set cleanup.policy=compact",

@@ -16,6 +16,7 @@ from bridge.core.model.columns import Rows
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BinlogPosition, Position, WalPosition
+from bridge.core.plurals import count_of
 from bridge.errors import BridgeError
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.outbox_table import OutboxTable
@@ -153,7 +154,8 @@ class QueueWriter:
         position, table = queued.position, self._table
         if why := self._earlier_log.gap(position):
             lost = last - position.last_number
-            self._warn(f"cannot read {lost} published events from the log again: {why}", _LOST_HINT)
+            events = count_of(lost, "published event")
+            self._warn(f"cannot read {events} from the log again: {why}", _LOST_HINT)
             return
         # A replica may have logged the transactions in another order. A discarded event could then
         # get the number of a published one.

@@ -14,6 +14,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from bridge import span_hooks
 from bridge.clock import wall_clock_ms
+from bridge.core.plurals import count_of
 from bridge.errors import UnavailableError
 from bridge.logs import get_logger
 from bridge.writer.aws_errors import APPEND_AGAIN, require_client, s3_errors
@@ -89,9 +90,10 @@ def _body(persistence_id: str, events: Sequence[EventFields]) -> bytes:
     }
     text = json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode()
     if len(events) > EVENTS_MAX or len(text) > BYTES_MAX:
+        counted = count_of(len(events), "event")
         raise InvalidEventError(
-            f"append to {persistence_id!r}: {len(events)} events in {len(text)} bytes, an object "
-            f"holds {EVENTS_MAX} events and {BYTES_MAX} bytes at most",
+            f"append to {persistence_id!r}: {counted} in {len(text)} bytes, an object holds "
+            f"{EVENTS_MAX} events and {BYTES_MAX} bytes at most",
             "append fewer at once, or keep large payloads elsewhere",
             field="events",
             index=None,

@@ -1,6 +1,7 @@
 """A table and a poller's topics in memory, and `bridge discover` on them."""
 
 import json
+import re
 import uuid
 from collections import Counter, defaultdict
 from dataclasses import replace
@@ -116,7 +117,9 @@ class Discovered(NamedTuple):
     def marks(self):
         """The keys that are marked as unsure, and the sentences under that word."""
         lines = self.notes.splitlines()
-        keys = [line.split()[1].rstrip(":") for line in lines if line.startswith("Check ")]
+        marked = re.search(r"(?m)^Check .* UNSURE: (.*)", self.notes)
+        keys = marked[1].split(", ") if marked else []
+        assert len(keys) == self.yaml.count("# UNSURE")
         rest = lines[lines.index("UNSURE:") + 1 :] if "UNSURE:" in lines else []
         ends = (at for at, line in enumerate(rest) if not line.startswith(" "))
         return keys + [line.strip() for line in rest[: next(ends, len(rest))]]

@@ -72,7 +72,7 @@ def test_a_short_payload_in_a_foreign_topic_is_no_evidence(run):
     facts = table("outbox", COLUMNS, ["1", "o-1", "Paid", {"n": 1}, "2024-05-01 12:00:00", "new"])
     more = [Sent("other", "o-1", {"n": 1})]
     assert "reproduced" not in run(facts, count=0, more=more).notes
-    assert "1 of 1 records of `other`" in run(facts, count=0, more=more, topics=["other"]).notes
+    assert "1 of 1 record of `other`" in run(facts, count=0, more=more, topics=["other"]).notes
 
 
 def test_one_member_of_the_payloads_in_a_foreign_topic_is_no_evidence(run):

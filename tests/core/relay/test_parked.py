@@ -313,7 +313,7 @@ def test_an_event_with_a_new_key_is_released_late_and_after_that_keys_earlier_ev
 def test_a_parking_limit_or_oversized_dead_letter_stops_after_the_earlier_rows() -> None:
     one = _parked((1, 1), pid="d")
     cases: list[tuple[dict[str, Any], list[ParkedEntity], Row, str]] = [
-        ({"max_parked": 1}, [one], row(1, problem=_POISON), "1 entities are parked already"),
+        ({"max_parked": 1}, [one], row(1, problem=_POISON), "1 entity is parked already"),
         ({}, [], row(1, problem=HOPELESS), HOPELESS),
     ]
     for settings, parked, last, said in cases:

@@ -105,7 +105,7 @@ def test_rows_are_read_beside_a_topic_check_until_its_outcome_is_due() -> None:
     harness.do(CheckTopics, replace(failed(Verdict.STOP), error=OperatorError("recreated")))
     harness.do(ConfirmFencing, Superseded(None))
     # The row was published after the brokers had answered.
-    assert "1 rows were published since all topics last matched" in harness.stopped().error.what
+    assert "1 row was published since all topics last matched" in harness.stopped().error.what
 
 
 def test_a_long_poll_interval_does_not_delay_the_outcome_of_a_topic_check() -> None:

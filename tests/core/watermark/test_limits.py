@@ -82,4 +82,4 @@ def test_a_blocked_entity_is_reported_when_all_others_are_caught_up() -> None:
     for _ in range(MAX_HOLES + 1):
         world.claim("p", 1)
         world.write("p")
-    assert "1 entities, 'p' among them" in _caught_up(world).blocked
+    assert "1 entity, such as 'p'" in _caught_up(world).blocked

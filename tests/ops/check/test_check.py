@@ -174,7 +174,7 @@ def test_topics_not_created_by_bridge(shop: Shop) -> None:
     assert any(f"{shop.app}.old: it would reject" in e and "retention.ms" in e for e in errors)
     assert any(f"{shop.app}.compact is compacted" in e for e in errors)
     assert any("cleanup.policy=delete" in e for e in errors)
-    assert any("has 1 partitions, expected 2" in e for e in errors)
+    assert any("has 1 partition, expected 2" in e for e in errors)
     assert any("small has max.message.bytes=5000" in w for w in warnings)
     limit = "squeezed has message.timestamp.after.max.ms=1000"
     assert any(limit in what for what in warnings) or any(

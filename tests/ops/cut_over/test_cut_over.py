@@ -187,7 +187,7 @@ def test_retention_that_has_passed_init_needs_a_decision(deleting):
     deleting.bridge.call("init")
     deleting.connector_publishes(deleting.write(_BOTH * 3)[:4])
     deleting.expire(0, 1)
-    assert "1 events from after `bridge init` have no record" in deleting.refusal()
+    assert "1 event from after `bridge init` has no record" in deleting.refusal()
     counts = deleting.counts("--if-unknown", "skip")
     assert counts == {"records": 3, "published": 3, "pending": 2, "unknown": 1}
     deleting.assert_delivered()

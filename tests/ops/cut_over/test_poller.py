@@ -108,7 +108,7 @@ def test_the_skipped_row_is_shown_and_each_row_arrives_once(
     shown = outbox.cut_over("--dry-run")
     assert shown.code == 0, shown
     assert "2  rows waiting" in shown.out
-    assert "1  rows SKIPPED by the poller" in shown.out
+    assert "1  row SKIPPED by the poller" in shown.out
     assert f"id 5, key 'b', topic {outbox.topic}\n" in shown.out
     assert "no cursor" in outbox.bridge.call("cursors", "show")
 
@@ -166,7 +166,7 @@ def test_each_refusal_has_a_hint_that_works(outbox):
     first = next(record for record in outbox.records() if record.key == b"a")
     delete_records(outbox.servers, outbox.topic, first.partition, 1)
     outbox.commit("a")
-    assert "1 rows have no record, but retention" in outbox.refusal()
+    assert "1 row has no record, but retention" in outbox.refusal()
     report = outbox.report("--if-unknown", "skip")
     expected = {"records": 7, "unmatched": 1, "published": 6, "pending": 1, "unknown": 1}
     assert _counts(report) == expected

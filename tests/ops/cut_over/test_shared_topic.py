@@ -89,7 +89,7 @@ def test_a_foreign_record_does_not_show_that_retention_has_spared_an_event(delet
     deleting.another_service_publishes("other")
     deleting.connector_publishes([second, other])
     deleting.expire(0, 1)
-    assert "1 events from after `bridge init` have no record" in deleting.refusal()
+    assert "1 event from after `bridge init` has no record" in deleting.refusal()
 
 
 @pytest.mark.slow

@@ -32,7 +32,7 @@ def test_an_id_that_is_used_again_needs_a_decision(keeping, decision, published)
     keeping.connector_publishes(keeping.write("b"))
     _sql(keeping, """INSERT INTO outbox VALUES ('1', 'order', 'a', 'changed', '{"n": 2}', 2)""")
 
-    assert "1 events have the id of a record" in keeping.refusal("--past-init")
+    assert "1 event has the id of a record" in keeping.refusal("--past-init")
     assert keeping.counts("--past-init", "--if-unknown", decision)["unknown_id"] == 1
     assert _own_values(keeping) == published
 

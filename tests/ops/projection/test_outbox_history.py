@@ -81,7 +81,7 @@ def test_a_key_in_two_topics_of_which_one_has_lost_its_records(outbox, model):
     _drain(outbox)
     model.catch_up()
     assert model.values == outbox.written
-    assert "sent 1 events" in _replay(outbox, "--if-unknown", "publish")
+    assert "sent 1 event to" in _replay(outbox, "--if-unknown", "publish")
     assert _replayed(outbox) == outbox.written
 
 
@@ -129,9 +129,9 @@ def test_a_row_that_was_redacted_under_the_trigger(outbox, model):
     assert "payload was changed" in model.refusal()
     _expire(outbox)
     assert "`bridge cursors reanchor --if-unknown skip`" in model.refusal()
-    assert "after a change of their id, key or payload" in _replay(outbox, code=6)
+    assert "whose id, key or payload may have been changed" in _replay(outbox, code=6)
     model.change(start="earliest-available")
-    assert "left out: 1 rows that were changed" in model.rebuild()
+    assert "left out: 1 row that was changed" in model.rebuild()
 
     outbox.bridge.call("uninstall")
     outbox.bridge.call("init")

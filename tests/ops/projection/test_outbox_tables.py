@@ -327,6 +327,6 @@ def test_debeziums_rows_in_an_unknown_order(tmp_path, database_url, kafka, app, 
     outbox.bridge.call("init")
     outbox.write("a")
     outbox.counts("--past-init")
-    assert "2 rows is unknown; their keys include ['a']" in model.refusal()
+    assert "2 rows is unknown; their keys include 'a'" in model.refusal()
     model.rebuild("--if-unknown", "skip")
     assert model.values == {"a": [4], "b": [3]}

@@ -50,7 +50,7 @@ def test_memory_is_bounded(shop: Shop) -> None:
         [sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=False
     )
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "200000 rows, 200000 records" in done.stdout
+    assert "200,000 rows, 200,000 records" in done.stdout
     peak = re.search(r"VmHWM:\s+(\d+) kB", done.stdout)
     assert peak is not None
     assert int(peak[1]) < PEAK_KIB

@@ -18,6 +18,7 @@ from psycopg.rows import TupleRow
 
 from bridge.config.values import StandbyCount
 from bridge.core.model.pg_snapshot import PgSnapshot
+from bridge.core.plurals import count_of
 from bridge.drivers.failures import outage
 from bridge.errors import SetupError, UnavailableError
 from bridge.journals.postgres.db.refusals import is_refusal
@@ -214,9 +215,11 @@ class DurabilityBarrier:
                     code="database-privilege",
                 )
         clone = "; a base backup is running, which may be cloning one" if cloning else ""
+        standbys = count_of(needed, "standby has", "standbys have")
+        counted = count_of(connected, "physical standby is", "physical standbys are")
         raise UnavailableError(
-            f"PostgreSQL: {reached} of {needed} standbys have flushed WAL position "
-            f"{text}, {connected} physical standbys are connected{clone}",
+            f"PostgreSQL: {reached} of {standbys} flushed WAL position {text}, {counted} "
+            f"connected{clone}",
             "bring the standbys back; until then nothing is published, unless you set "
             "`durability: flushed`",
             code="database-standbys",

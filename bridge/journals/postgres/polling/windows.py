@@ -14,6 +14,7 @@ from psycopg.rows import TupleRow
 from bridge.core.model.positions import SortKey, WindowPosition
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
+from bridge.core.plurals import count_of
 from bridge.drivers.failures import outage
 from bridge.journals.postgres.db.encoding import client_codec
 from bridge.journals.postgres.db.pages import CatchUpCursor, fetch_all, take_rows
@@ -123,8 +124,9 @@ class WindowReader:
         # Each partition has its own locations, so rows of other shards may come along.
         rows = fetch_all(self._catch_up, query, self._limits.max_rows)
         if len(rows) < len(keys):
+            asked = count_of(len(keys), "key")
             raise outage(
-                f"PostgreSQL returned {len(rows)} rows for {len(keys)} keys of the same snapshot",
+                f"PostgreSQL returned rows for only {len(rows)} of {asked} in the same snapshot",
                 "nothing is lost; the rows are read again",
             )
         return rows

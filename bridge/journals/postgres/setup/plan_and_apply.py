@@ -7,6 +7,7 @@ import psycopg
 from psycopg import errors, sql
 
 from bridge.config.values import StandbyCount
+from bridge.core.plurals import count_of
 from bridge.errors import SetupError, shortened
 from bridge.journals.ports.findings import Finding, refuse, warning
 from bridge.journals.ports.outbox import MAX_UNNUMBERED
@@ -280,11 +281,12 @@ def _rows_of_unknown_age(
     [(count, key, highest)] = conn.execute(query.encode()).fetchall()
     if count:
         column = table.layout.id or f"{table.layout.timestamp} (in ms)"
-        bound = f", and their {column} is at most {highest}" if highest else ""
+        bound = f", and none has a higher {column} than {highest}" if highest else ""
+        rows = count_of(count, "unpublished row")
         yield warning(
-            f"{count} rows of {table.display_name} are not published, and their age is unknown: "
-            "the trigger has missed them, or they predate `start: now` and were rewritten since. "
-            f"One has the key {shortened(repr(key))}{bound}",
+            f"{table.display_name} has {rows} of unknown age: the trigger has missed such a row, "
+            "or it predates `start: now` and was rewritten since. One has the key "
+            f"{shortened(repr(key))}{bound}",
             "delete the missed ones and insert them again, or they are lost; `bridge verify` "
             "counts them as unidentified",
         )

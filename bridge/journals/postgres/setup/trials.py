@@ -7,6 +7,7 @@ from typing import Final
 from psycopg import sql
 
 from bridge.config.values import StandbyCount
+from bridge.core.plurals import count_of
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import Connection
@@ -186,8 +187,9 @@ def check_durability(conn: Connection, standbys: StandbyCount, role: str) -> Ite
 def _check_connection_limit(conn: Connection, role: str) -> Iterator[Finding]:
     match attempt(conn, load(_FILE)["connection_limit"], [role]):
         case [(limit,)] if limit < _CONNECTIONS:
+            connections = count_of(limit, "connection")
             yield warning(
-                f"role {role} may open only {limit} connections; a relay may need {_CONNECTIONS}",
+                f"role {role} may open only {connections}; a relay may need {_CONNECTIONS}",
                 "allow that many for each relay: ALTER ROLE with CONNECTION LIMIT",
             )
 

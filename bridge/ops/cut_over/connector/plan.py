@@ -8,6 +8,7 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import RecordFacts, is_same_event
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.plurals import count_of
 from bridge.journals.registry import trigger_numbers_events
 from bridge.kafka.client.offsets import PartitionId
 from bridge.ops.cut_over.connector.evidence import (
@@ -84,7 +85,7 @@ class ConnectorPlan(CutOverPlan):
 
     def require_same_records(self) -> None:
         found = self.report.comparison
-        of = f"of the {found.compared} events that were compared"
+        of = f"of the {count_of(found.compared, 'event that was', 'events that were')} compared"
         if found.moved:
             raise refusal(
                 self._context.name,

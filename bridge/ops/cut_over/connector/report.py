@@ -6,11 +6,12 @@ from typing import Any, NamedTuple
 
 from bridge.admin.text import columns, printable
 from bridge.adopt.remedy import Remedy
+from bridge.core.plurals import agreeing, count_of
 from bridge.ops.cut_over.outcome import RowOutcome
 from bridge.ops.cut_over.report import CutOverReport, example_of
 from bridge.reconcile.content import ComparedRecord, Part
 from bridge.reconcile.index import RowEntry
-from bridge.reconcile.report import ReportKind
+from bridge.reconcile.report import Doubt, ReportKind
 
 __all__ = ["ComparisonReport", "ConnectorReport", "RecordDifference"]
 
@@ -23,47 +24,56 @@ _LEADING_BYTES = 30
 class EventKind(ReportKind):
     """The key and the description of each `RowOutcome`."""
 
-    PRESENT = ("published", "events already published by the connector")
+    PRESENT = ("published", "already published by the connector")
     SUPERSEDED = PRESENT
-    MISSING = ("pending", "events not published by the connector: to be published")
+    MISSING = ("pending", "not published by the connector: to be published")
     BEFORE_START = (
         "skipped",
-        "events from before `bridge init`, and without a record because of retention or "
-        "`start: now`",
+        "from before `bridge init`, and without a record because of retention or `start: now`",
     )
     EXPIRED = (
         "unknown",
-        "events from after `bridge init`, but retention may have deleted their records",
+        "from after `bridge init`, but retention may have deleted the record",
     )
-    UNKNOWN_ID = ("unknown_id", "events with the id of a record that may be an earlier event's")
+    UNKNOWN_ID = ("unknown_id", "with the id of a record that may be an earlier event's")
     UNKNOWN_ORDER = (
         "unknown_order",
-        "events for a new compacted topic, whose key's order is unknown",
+        "for a new compacted topic, whose key's order is unknown",
     )
-    RESUMED = ("resumed", "events already published by the relay or an earlier run")
+    RESUMED = ("resumed", "already published by the relay or an earlier run")
     DUPLICATED = (
         "duplicated",
-        "events published twice: the connector ran again after bridge had begun",
+        "published twice: the connector ran again after bridge had begun",
     )
 
 
-_UNDECIDED: Mapping[ReportKind, tuple[str, str]] = {
-    EventKind.EXPIRED: (
-        "events from after `bridge init` have no record, but retention may have deleted it",
-        "add `--if-unknown skip` if the connector has published them, or `--if-unknown publish`, "
-        "which may duplicate them",
+_UNDECIDED: Mapping[ReportKind, Doubt] = {
+    EventKind.EXPIRED: Doubt(
+        one="event from after `bridge init` has no record",
+        many="events from after `bridge init` have no record",
+        why=", but retention may have deleted it",
+        hint=(
+            "add `--if-unknown skip` if the connector has published them, or `--if-unknown "
+            "publish`, which may duplicate them"
+        ),
     ),
-    EventKind.UNKNOWN_ID: (
-        "events have the id of a record with another value, and neither a UUID nor a time shows "
-        "that they are the same",
-        "add `--if-unknown skip` if the connector has published them, or `--if-unknown publish` if "
-        "they are new, as after the ids have restarted",
+    EventKind.UNKNOWN_ID: Doubt(
+        one="event has the id of a record",
+        many="events have the id of a record",
+        why=" with another value, and neither a UUID nor a time shows that they are the same",
+        hint=(
+            "add `--if-unknown skip` if the connector has published them, or `--if-unknown "
+            "publish` if they are new, as after the ids have restarted"
+        ),
     ),
-    EventKind.UNKNOWN_ORDER: (
-        "events from before `bridge init` belong in a new compacted topic, and nothing shows which "
-        "event of their key is the last",
-        "add `--if-unknown skip`, or `--if-unknown publish`, which trusts the table's order. Then "
-        "let the application write each key's current state again",
+    EventKind.UNKNOWN_ORDER: Doubt(
+        one="event from before `bridge init` belongs in a new compacted topic",
+        many="events from before `bridge init` belong in a new compacted topic",
+        why=", and nothing shows which event of the key is the last",
+        hint=(
+            "add `--if-unknown skip`, or `--if-unknown publish`, which trusts the table's order. "
+            "Then let the application write each key's current state again"
+        ),
     ),
 }
 
@@ -126,8 +136,9 @@ class ComparisonReport:
 
     def rows(self) -> Iterator[tuple[object, str]]:
         """Yield the counts, and the first differences, as rows of `CutOverReport.lines`."""
-        compared = "events compared in key, partition, value and headers"
-        yield self.compared, f"{compared}: {self.different} differ"
+        noun = agreeing(self.compared, "event")
+        compared = f"{noun} compared in key, partition, value and headers"
+        yield self.compared, f"{compared}: {count_of(self.different, 'differs', 'differ')}"
         for difference in self.differences[:_PRINTED_DIFFERENCES]:
             where = f"{difference.topic}[{difference.theirs.partition}]@{difference.offset}"
             yield "", f"  {difference.persistence_id!r}/{difference.sequence_nr} in {where}"
@@ -170,6 +181,7 @@ class ConnectorReport(CutOverReport):
     """
 
     undecided = _UNDECIDED
+    noun = "event"
 
     def __init__(self) -> None:
         super().__init__(EventKind)
@@ -182,7 +194,8 @@ class ConnectorReport(CutOverReport):
         self.add(kind, None if is_published else example_of(row))
 
     def lines(self) -> Iterator[str]:
-        records = self.records, f"records with an event id, {self.repetitions} of them repeated"
+        noun = agreeing(self.records, "record")
+        records = self.records, f"{noun} with an event id, {self.repetitions} of them repeated"
         counted = self._counted(always=(EventKind.PRESENT, EventKind.MISSING))
         yield from columns([records, *counted, *self.comparison.rows()], right=[0])
         for slot in self.active_slots:

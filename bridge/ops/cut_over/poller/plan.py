@@ -8,6 +8,7 @@ from dataclasses import replace
 from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow
+from bridge.core.plurals import count_of
 from bridge.journals.registry import open_outbox_table
 from bridge.kafka.canonical_content import is_trace_header
 from bridge.kafka.consume.ranges import OffsetRanges
@@ -76,10 +77,11 @@ class PollerPlan(CutOverPlan):
         # `skip` is the right answer for old rows, and would drop these with them.
         waiting = self._evidence.likely_waiting
         if waiting and self._choices.if_unknown != "publish":
+            rows = count_of(waiting, "row follows", "rows follow")
             raise refusal(
                 self._context.name,
-                f"{waiting} rows follow the poller's last record, but their "
-                "partitions were emptied, so nothing shows that they still wait",
+                f"{rows} the poller's last record, but the partitions were emptied, so nothing "
+                "shows what the poller has sent",
                 "start the poller until it has sent a new row, stop it, and run the command again. "
                 "Or add `--if-unknown publish`, which publishes every unknown row",
             )
@@ -156,10 +158,11 @@ class PollerPlan(CutOverPlan):
         for topic, counts in sorted(evidence.counts.items()):
             unexplained = min(counts.strays, evidence.without_record[topic])
             if unexplained > _HARDLY_ANY * counts.matched or not has_match:
+                records = count_of(counts.records, "record")
                 raise refusal(
                     self._context.name,
-                    f"only {counts.matched} of the {counts.records} records of topic {topic} equal "
-                    "the record that the relay would publish for a row",
+                    f"only {counts.matched} of the {records} of topic {topic} equal the record "
+                    "that the relay would publish for a row",
                     "run `bridge check --connect`, which shows the difference. If the poller "
                     "deletes the rows that it has sent, just start the relay. If the records are "
                     "another service's, add --accept-differences",

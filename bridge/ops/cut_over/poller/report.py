@@ -4,10 +4,11 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bridge.admin.text import columns
+from bridge.core.plurals import agreeing
 from bridge.ops.cut_over.outcome import RowOutcome
 from bridge.ops.cut_over.report import CutOverReport, example_of
 from bridge.reconcile.index import RowEntry
-from bridge.reconcile.report import EXAMPLES, Example, ReportKind
+from bridge.reconcile.report import EXAMPLES, Doubt, Example, ReportKind
 
 __all__ = ["PollerReport"]
 
@@ -15,38 +16,47 @@ __all__ = ["PollerReport"]
 class RowKind(ReportKind):
     """The key and the description of each `RowOutcome`."""
 
-    PRESENT = ("published", "rows sent by the poller")
-    MISSING = ("pending", "rows waiting: to be published")
+    PRESENT = ("published", "sent by the poller")
+    MISSING = ("pending", "waiting: to be published")
     OVERTAKEN = (
         "skipped_by_poller",
-        "rows SKIPPED by the poller, which has sent later ones: to be published",
+        "SKIPPED by the poller, which has sent later ones: to be published",
     )
-    SUPERSEDED = ("superseded", "rows left out: a compacted topic has a newer state of their key")
-    BEFORE_START = ("skipped", "rows left out by `start: now`")
-    EXPIRED = ("unknown", "rows unknown: retention or compaction may have deleted their records")
-    UNKNOWN_ID = ("unknown_record", "rows unknown: a record may be theirs, or another event's")
-    UNKNOWN_ORDER = ("unknown_order", "rows unknown: a compacted topic may end on an older state")
-    RESUMED = ("resumed", "rows published by an earlier run")
-    DUPLICATED = ("duplicated", "rows published twice: the poller ran again after bridge had begun")
+    SUPERSEDED = ("superseded", "left out: a compacted topic has a newer state of the key")
+    BEFORE_START = ("skipped", "left out by `start: now`")
+    EXPIRED = ("unknown", "unknown: retention or compaction may have deleted the record")
+    UNKNOWN_ID = ("unknown_record", "unknown: a record may be the row's, or another event's")
+    UNKNOWN_ORDER = ("unknown_order", "unknown: a compacted topic may end on an older state")
+    RESUMED = ("resumed", "published by an earlier run")
+    DUPLICATED = ("duplicated", "published twice: the poller ran again after bridge had begun")
 
 
-_UNDECIDED: Mapping[ReportKind, tuple[str, str]] = {
-    RowKind.EXPIRED: (
-        "rows have no record, but retention or compaction may have deleted it",
-        "add `--if-unknown skip` if the poller has sent them, or `--if-unknown publish`, which "
-        "may duplicate them",
+_UNDECIDED: Mapping[ReportKind, Doubt] = {
+    RowKind.EXPIRED: Doubt(
+        one="row has no record",
+        many="rows have no record",
+        why=", but retention or compaction may have deleted it",
+        hint=(
+            "add `--if-unknown skip` if the poller has sent them, or `--if-unknown publish`, "
+            "which may duplicate them"
+        ),
     ),
-    RowKind.UNKNOWN_ID: (
-        "rows may have a record: one of their key equals no row, or an equal one is older than the "
-        "row",
-        "run `bridge check --connect`, and check `columns.timezone`. If the configuration is "
+    RowKind.UNKNOWN_ID: Doubt(
+        one="row may have a record",
+        many="rows may have a record",
+        why=": one with the same key equals no row, or an equal one is older than the row",
+        hint="run `bridge check --connect`, and check `columns.timezone`. If the configuration is "
         "right, add `--if-unknown skip` if the poller has sent them, or else `--if-unknown "
         "publish`",
     ),
-    RowKind.UNKNOWN_ORDER: (
-        "rows belong in a compacted topic, and nothing shows which row of their key is the last",
-        "add `--if-unknown skip`, or `--if-unknown publish`. Either may leave an older state, so "
-        "then let the application write each key's current state again",
+    RowKind.UNKNOWN_ORDER: Doubt(
+        one="row belongs in a compacted topic",
+        many="rows belong in a compacted topic",
+        why=", and nothing shows which row of the key is the last",
+        hint=(
+            "add `--if-unknown skip`, or `--if-unknown publish`. Either may leave an older state, "
+            "so then let the application write each key's current state again"
+        ),
     ),
 }
 
@@ -70,6 +80,7 @@ class PollerReport(CutOverReport):
     """
 
     undecided = _UNDECIDED
+    noun = "row"
 
     def __init__(self) -> None:
         super().__init__(RowKind)
@@ -89,7 +100,7 @@ class PollerReport(CutOverReport):
 
     def lines(self) -> Iterator[str]:
         surplus = f"{self.repetitions} repeated, {self.unmatched} without a row"
-        records = self.records, f"records in the topics: {surplus}"
+        records = self.records, f"{agreeing(self.records, 'record')} in the topics: {surplus}"
         counted = self._counted(always=(RowKind.PRESENT, RowKind.MISSING, RowKind.OVERTAKEN))
         yield from columns([records, *counted], right=[0])
         if self.count(RowKind.OVERTAKEN):

@@ -6,6 +6,7 @@ Nothing here writes, and the result is the same before and after hanging transac
 from collections.abc import Mapping
 from functools import cached_property
 
+from bridge.core.plurals import count_of
 from bridge.core.relay.manifest import Manifest, ManifestEntry
 from bridge.core.relay.missing_markers import (
     InvisibleRecord,
@@ -136,9 +137,10 @@ class LostRecordFinder:
         for tp, records in found.items():
             count, _, last = entries[tp].contents
             if len(records) < count or fingerprint(records[-1]) != last:
+                counted = count_of(count, "record")
                 self.unidentified[tp] = (
-                    f"the {count} records from offset {starts[tp].offset} on are incomplete, or "
-                    "mixed with another producer's that have the same ce_source"
+                    f"the run of {counted} from offset {starts[tp].offset} on is incomplete, or "
+                    "mixed with another producer's records that have the same ce_source"
                 )
         return found
 

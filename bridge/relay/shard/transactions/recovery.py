@@ -36,6 +36,7 @@ from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.losses import LossCause
 from bridge.core.model.sharding import Shard
+from bridge.core.plurals import count_of
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.core.relay.manifest import Manifest, ManifestEntry, ManifestTracker
 from bridge.core.relay.missing_markers import TransactionId
@@ -412,9 +413,10 @@ def _last_committed(tail: CursorTail, finder: LostRecordFinder) -> WrittenCursor
 
 def _why_not_ready(unsettled: Unsettled, unconfirmed: Sequence[PartitionId]) -> Failed | None:
     for topic, partition in unsettled.hanging:
+        partitions = count_of(len(unsettled.hanging), "partition")
         return _next_producer(
-            f"Kafka had left a transaction open in {len(unsettled.hanging)} partitions, "
-            f"{topic}[{partition}] among them; it was aborted",
+            f"Kafka had left a transaction open in {partitions}, such as {topic}[{partition}]; it "
+            "was aborted",
             "nothing is lost: the shard's next producer or start writes its committed records "
             "again. If this repeats, `kafka-transactions.sh --bootstrap-server BROKER "
             f"describe-producers --topic {topic} --partition {partition}` shows what to abort",

@@ -76,7 +76,7 @@ def test_an_archiver_is_not_a_standby(postgres: PostgresServer, tmp_path: Path) 
         closing(connect(postgres.url(), "test")) as conn,
     ):
         flushed = wait_until(lambda: conn.execute(_FLUSHED).fetchall()[0][0], 60, "it has flushed")
-        with pytest.raises(UnavailableError, match="0 of 1 standbys"):
+        with pytest.raises(UnavailableError, match="0 of 1 standby has"):
             DurabilityBarrier(1).wait_for(conn, lsn(flushed))
 
 

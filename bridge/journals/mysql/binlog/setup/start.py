@@ -11,6 +11,7 @@ from itertools import islice
 
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BackfillPosition, BinlogPosition
+from bridge.core.plurals import count_of
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.log.numbering import NUMBERING_KEY
 from bridge.journals.mysql.binlog.gaps import LAST_SKIPPED, SKIPPED, Gap, SkippedEntries, record_gap
@@ -253,8 +254,9 @@ def _require_none_prepared(session: MysqlSession) -> None:
     """Refuse prepared transactions: their rows are logged before the position of their commit."""
     prepared = session.rows(load("open_transactions", "prepared"))
     if prepared:
+        transactions = count_of(len(prepared), "transaction is", "transactions are")
         raise SetupError(
-            f"MySQL: {len(prepared)} transactions are prepared (XA), and would be lost",
+            f"MySQL: {transactions} prepared (XA), and would be lost",
             "end them (XA RECOVER lists them), and run the command again",
             code="transaction-blocks",
         )

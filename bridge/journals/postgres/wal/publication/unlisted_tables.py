@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from psycopg import sql
 
+from bridge.core.plurals import count_of
 from bridge.journals.ports.findings import Finding, warning
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import Member, members_of
@@ -61,8 +62,9 @@ def unlisted_rows(database: WalDatabase) -> int:
 def check_unlisted(database: WalDatabase) -> Iterator[Finding]:
     """Warn of each such table, for as long as the slot exists."""
     for name, count in _recorded(database).items():
+        rows = count_of(count, "row") if count else "any rows"
         yield warning(
-            f"the backfill lacks {count or 'any'} rows of {name}: that table did not fit its "
+            f"the backfill lacks {rows} of {name}: that table did not fit its "
             "layout when `bridge init` listed the existing rows",
             _HINT,
         )
