@@ -143,7 +143,7 @@ def test_erasure_leaves_nothing_of_a_name_and_keeps_the_other_keys(site):
     _publish(site, ["customer-8"], "Max")
     site.catch_up()
     [redact] = code_blocks(_ERASURE, "sql")
-    note_ends, delete_records, commands = code_blocks(_ERASURE, "sh")
+    note_ends, delete_records, commands, _renumber = code_blocks(_ERASURE, "sh")
     section = sections(_ERASURE, 2)["Compacted topics"]
     [set_deadline] = re.findall(r"```sh\n(.*?) *```", section, re.DOTALL)
     [pattern] = re.findall(r"the pattern `(.+?)`", section)

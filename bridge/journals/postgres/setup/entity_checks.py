@@ -101,12 +101,9 @@ def check_key(conn: Connection, table: JournalTable, journal: CatalogRelation) -
         return
     if not has_unique_key(conn, layout, journal):
         key = ", ".join(layout.key)
-        fate = "dropped as a duplicate"
-        if table.install == "outbox":
-            fate = f"parked, or {fate} once the first is purged"
         yield warning(
             f"{table.display_name} has no unique index on ({key}): of two events with one such key "
-            f"the second would be {fate}",
+            "the second would be parked, or taken for a repeat",
             KEY_HINT,
         )
 
