@@ -379,6 +379,17 @@ def test_a_failure_is_reported_and_a_successor_continues_the_report():
     assert sum(rows for _, rows in stage.observed) == 3
 
 
+def test_the_entry_of_a_row_that_a_sweep_has_deleted_leaves_the_queue_at_once():
+    stage = _Stage([], settings=_QUEUED)
+    stage.table.rows[(1,)] = _row(1, numbers=())
+    stage.cleaner.step()  # lists the row before its entry is written
+    stage.publish(_row(1))
+    stage.cleaner.step()
+    assert (stage.table.rows, len(stage.table.queue)) == ({}, 1)
+    stage.cleaner.step()
+    assert stage.table.queue == set()
+
+
 def test_an_entry_without_a_row_gets_one_more_try():
     stage = _after_a_sweep()
     stage.publish(_row(1), _row(2))

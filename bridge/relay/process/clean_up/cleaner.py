@@ -31,7 +31,7 @@ from bridge.errors import BridgeError
 from bridge.journals.ports.outbox_table import REPORT_KEY, OutboxTable, RowRefusedError
 from bridge.logs import get_logger
 from bridge.relay.process.clean_up.decisions import Listing, RowDecisions
-from bridge.relay.process.clean_up.queue import DueEntries, put_back, search, take_due
+from bridge.relay.process.clean_up.queue import DueEntries, Identity, put_back, search, take_due
 from bridge.relay.process.clean_up.schedule import (
     BUSY_ROWS,
     PERIOD_MS,
@@ -142,6 +142,7 @@ class TableCleaner(PurgerThread):
             open_table, self._schedule, self._note_changed, self._note_refusal, marks=settings.marks
         )
         self._round: _Round | None = None
+        self._swept: set[Identity] = set()
         self._refusal: str | None = None
         self._report = CleanUpReport()
         self._stored_report: CleanUpReport | None = None
@@ -195,10 +196,11 @@ class TableCleaner(PurgerThread):
 
     def _begin_round(self) -> float:
         table, began_ms = self._statements.table, self._schedule.now_ms()
-        due = take_due(table) if self._settings.has_queue else DueEntries()
+        due = take_due(table, self._swept) if self._settings.has_queue else DueEntries()
         queue_took_ms = self._schedule.now_ms() - began_ms
         queued = [row for row in due.rows if row.is_old]
         if len(due.entries) < BUSY_ROWS and self._schedule.is_sweep_due():
+            self._swept = set()
             listing = self._decisions.classify(self._with_old_rows(queued))
         else:
             listing = Listing(queued, is_complete=False, is_sweep=False)
@@ -258,6 +260,9 @@ class TableCleaner(PurgerThread):
         listing.kept.update(kept)
         if listing.is_sweep:
             self._warn_of_unproven(unproven)
+        if listing.is_sweep and self._settings.has_queue:
+            removed = {(row.key, row.tags) for row in proven if row.location in done}
+            self._swept = removed - round_.due.entries.keys()
 
         # In this order, a failure in between leaves only numbers without a row. In the other, it
         # would leave rows that can never be proven.

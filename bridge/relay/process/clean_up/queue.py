@@ -9,14 +9,14 @@ from bridge.core.clean_up import OldRow
 from bridge.core.clean_up_queue import Bundle, Entries, Entry
 from bridge.journals.ports.outbox_table import OutboxTable
 
-__all__ = ["DueEntries", "put_back", "search", "take_due"]
+__all__ = ["DueEntries", "Identity", "put_back", "search", "take_due"]
 
 DUE_ENTRIES = 20_000
 """Bounds the memory of a round, at some 25 MB: about what publishing a backlog has just freed."""
 
 _PAGE_BUNDLES = 25
 
-_Identity = tuple[str, tuple[str, ...]]
+Identity = tuple[str, tuple[str, ...]]
 """The key and the tags that an entry shares with its rows."""
 
 
@@ -27,26 +27,31 @@ class DueEntries:
     Attributes:
         rows: those of the entries, each with its numbers; some may be too young.
         without_row: the identities for which no row was found.
-        retried: the identities whose entries an earlier round has put back.
+        tried: the identities that an earlier round has put back, or whose rows it has removed.
     """
 
     bundles: list[Bundle] = field(default_factory=list)
-    entries: defaultdict[_Identity, list[Entry]] = field(default_factory=lambda: defaultdict(list))
+    entries: defaultdict[Identity, list[Entry]] = field(default_factory=lambda: defaultdict(list))
     rows: list[OldRow] = field(default_factory=list)
-    without_row: set[_Identity] = field(default_factory=set)
-    retried: set[_Identity] = field(default_factory=set)
+    without_row: set[Identity] = field(default_factory=set)
+    tried: set[Identity] = field(default_factory=set)
 
 
-def take_due(table: OutboxTable) -> DueEntries:
-    """Read the first due bundles, and look up their rows."""
-    due = DueEntries()
+def take_due(table: OutboxTable, swept: Collection[Identity] = ()) -> DueEntries:
+    """Read the first due bundles, and look up their rows.
+
+    Args:
+        swept: the rows that a sweep has deleted or marked before their entries were read. Under
+            load those are many, and a second try would keep their entries for minutes.
+    """
+    due = DueEntries(tried=set(swept))
     for bundle in _bundles(table, only_due=True):
         entries, is_retry = bundle.decode()
         due.bundles.append(bundle)
         for entry in entries:
             due.entries[entry.key, entry.tags].append(entry)
         if is_retry:
-            due.retried.update((entry.key, entry.tags) for entry in entries)
+            due.tried.update((entry.key, entry.tags) for entry in entries)
         if len(due.entries) >= DUE_ENTRIES:
             break
     event_ids = dict.fromkeys(entries[0].event_id for entries in due.entries.values())
@@ -69,7 +74,7 @@ def put_back(
         done: the locations of the rows that the round has deleted or marked.
         retry_time_ms: the earliest time for the new bundles.
     """
-    times_ms = dict.fromkeys(due.without_row - due.retried, retry_time_ms)
+    times_ms = dict.fromkeys(due.without_row - due.tried, retry_time_ms)
     for row in due.rows:
         if row.location not in done:
             times_ms[row.key, row.tags] = max(row.time_ms, retry_time_ms)
@@ -93,10 +98,10 @@ def search(
     when `is_settled` holds for all rows; usually that is after the first bundles.
     """
     found = list(rows)
-    wanted = defaultdict[_Identity, list[int]](list)
+    wanted = defaultdict[Identity, list[int]](list)
     for at, row in enumerate(rows):
         wanted[row.key, row.tags].append(at)
-    numbers = defaultdict[_Identity, set[int]](set)
+    numbers = defaultdict[Identity, set[int]](set)
     for entry in _entries(_bundles(table, only_due=False)):
         if (identity := (entry.key, entry.tags)) not in wanted:
             continue
