@@ -62,7 +62,8 @@ async def wait_for_event(
     """Poll the store; see `Projection.wait_for`."""
     first = [tag for tag in tags or () if tag in projection.tags][:1]
     if tags is not None and not first:
-        raise ConfigError(f"projection {projection.name} reads none of the tags {list(tags)}")
+        named = ", ".join(tags)
+        raise ConfigError(f"projection {projection.name} reads none of these tags: {named}")
     entity, wanted = persistence_id.encode(), _number_or_id(sequence_nr)
     row = row_key(entity, str(wanted))
     waiter = Waiter(projection.name, entity, wanted, row, tuple(first), source)

@@ -192,7 +192,8 @@ def _number(
         return None, "it has no header ce_id or ce_sequence"
     digits = sequence.removeprefix(b"-")
     if not digits.isdigit() or len(sequence) > 20 or not -(2**63) <= int(sequence) < 2**63:
-        return None, f"ce_sequence is not a sequence number: {sequence[:40]!r}"
+        shown = sequence[:40].decode("utf-8", "backslashreplace")
+        return None, f"ce_sequence is not a sequence number: {shown!r}"
     if event_id != b"%b/%d" % (key, int(sequence)):
         return None, "ce_id does not match the key and ce_sequence"
     return int(sequence), None

@@ -298,8 +298,9 @@ def _request(record: Record) -> ReleaseRequest:
 
 
 def _unknown_key(key: bytes | None) -> OperatorError:
+    shown = (key or b"").decode("utf-8", "backslashreplace")
     return OperatorError(
-        f"the topic of parked entities holds a record with key {key!r}",
+        f"the topic of parked entities holds a record with key {shown!r}",
         "another producer writes to it; grant the Write ACL only to the relay and its operators, "
         "and write a tombstone for that key",
         code="state-unreadable",

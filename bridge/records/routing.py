@@ -28,7 +28,7 @@ def routing_changes(cursor: Cursor, configured: Routing) -> list[str]:
     tags |= {tag for topic in used if (tag := old.tag_of(topic)) is not None}
     tags |= {tag for topic in left if (tag := new.tag_of(topic)) is not None}
     found = [
-        f"tag {shortened(repr(tag))} from topic {before} to {after}"
+        f"tag {shortened(repr(tag))} from topic {before or '(none)'} to {after or '(none)'}"
         for tag in sorted(tags)
         if (before := old.of_tag(tag)) != (after := new.of_tag(tag))
         and (before in used or after in left)

@@ -85,7 +85,7 @@ def test_recorded_tables_adopt_the_tags_and_resume(tmp_path):
     async def resume():
         async with store:
             await require_same_tags(projection, {"orders": [TOPIC]})
-            with pytest.raises(OperatorError, match=r"has offsets for the tags \['orders'\]"):
+            with pytest.raises(OperatorError, match="has offsets for the tags orders,"):
                 await require_same_tags(projection, {"bills": ["shop.bills"]})
             await projection.wait_for("anna", 5, tags=["orders"])
             claim = await store.claim(PartitionKey("totals", TOPIC, 0), "id", 0)

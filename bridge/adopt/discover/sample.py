@@ -35,7 +35,7 @@ def sample_record(proposal: Proposal) -> tuple[list[str], list[str]]:
     for record in (record for row in encoded for record in row.records):
         headers = dict(record.headers)
         names = (name for name in headers if name in placed or not name.startswith(_OWN_PREFIXES))
-        own = [f"{name}={headers[name]!s}" for name in names]
+        own = [f"{name}={_header_text(headers[name])}" for name in names]
         parts = {
             "topic": record.topic,
             "key": record.key.decode(),
@@ -109,3 +109,9 @@ def _journal_row(layout: Layout, table: TableFacts, row: SampledRow) -> JournalR
     )
     body = None if payload is None else payload.encode(errors="surrogateescape")
     return RowMapper(layout)(raw, body)
+
+
+def _header_text(value: str | bytes | None) -> str:
+    if isinstance(value, bytes):
+        return value.decode("utf-8", "backslashreplace")
+    return "(null)" if value is None else value

@@ -503,9 +503,10 @@ async def require_same_tags(projection: ProjectionSpec, topics: TagTopics) -> No
     """
     stored = await projection.store.control.register(projection.name, topics)
     if stored.keys() != topics.keys():
+        before, now = ", ".join(sorted(stored)), ", ".join(sorted(topics))
         raise OperatorError(
-            f"projection {projection.name} has offsets for the tags {sorted(stored)}, not "
-            f"{sorted(topics)}: events could be applied twice or not at all",
+            f"projection {projection.name} has offsets for the tags {before}, but now reads "
+            f"{now}: events could be applied twice or not at all",
             f"restore the list, rebuild the read model with {command('reset', projection.name)}, "
             "or give the projection a new name and new tables",
             code="projection-tags",

@@ -113,7 +113,7 @@ def test_records_of_other_producers_are_unexpected_with_the_reason(shop: Shop) -
         "it has no header ce_id or ce_sequence",
         "it has no key",
         "ce_id does not match the key and ce_sequence",
-        "ce_sequence is not a sequence number: b'x'",
+        "ce_sequence is not a sequence number: 'x'",
     }
 
 

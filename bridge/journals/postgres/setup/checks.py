@@ -77,7 +77,7 @@ def _check_default(
     source = "pg_current_xact_id()" if column.name == table.txid_column else table.sequence
     if source not in (column.default or ""):
         yield error(
-            f"{display_name} has the default {column.default}, expected {source}",
+            f"{display_name} has the default {column.default or 'NULL'}, expected {source}",
             "restore the default of the layout",
         )
 
