@@ -63,7 +63,7 @@ async def wait_for_event(
     first = [tag for tag in tags or () if tag in projection.tags][:1]
     if tags is not None and not first:
         named = ", ".join(tags)
-        raise ConfigError(f"projection {projection.name} reads none of these tags: {named}")
+        raise ConfigError(f"projection {projection.name} reads none of the tags {named}")
     entity, wanted = persistence_id.encode(), _number_or_id(sequence_nr)
     row = row_key(entity, str(wanted))
     waiter = Waiter(projection.name, entity, wanted, row, tuple(first), source)

@@ -205,7 +205,7 @@ def test_a_table_without_a_payload_is_refused():
 def test_names_and_values_stay_text(name, tmp_path):
     row = ("e", "k\napp: other", "T\u2028\x1b", {"password": "hunter2"})
     found = proposed(table(name, PLAIN, row), wanted=name)
-    text = proposal_yaml(SETTINGS, found, {"Sample": sample_record(found)[0]}, SETTINGS.url)
+    text = proposal_yaml(SETTINGS, found, SETTINGS.url)
     (tmp_path / "bridge.yaml").write_text(text)
     assert load_config(tmp_path / "bridge.yaml", {}).journals == found.config.journals
     assert "hunter2" not in text

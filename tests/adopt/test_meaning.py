@@ -53,7 +53,7 @@ def test_other_topics_are_new_and_marked():
 def test_a_topic_that_is_escaped_is_named():
     found = proposed(table("outbox", KAFKA, ("1", "a/b", "o-1", {})))
     assert found.topics["name"].seen == ["a/b becomes a--2fb"]
-    assert "a/b" not in proposal_yaml(SETTINGS, found, {}, SETTINGS.url)
+    assert "a/b" not in proposal_yaml(SETTINGS, found, SETTINGS.url)
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_a_topic_that_is_escaped_is_named():
 def test_the_pollers_mark_is_proposed_and_marked(facts, sent):
     found = proposed(facts)
     assert (found.columns["sent"].value, "sent" in unsure(found)) == (sent, True)
-    text = proposal_yaml(SETTINGS, found, {}, SETTINGS.url)
+    text = proposal_yaml(SETTINGS, found, SETTINGS.url)
     assert Config.model_validate(YAML().load(text)) == found.config
     assert re.search("^ +sent: .* # UNSURE", text, re.MULTILINE)
 
@@ -109,7 +109,7 @@ def test_only_an_outbox_gives_up_its_sequence_numbers_for_the_mark():
 @pytest.mark.parametrize("url", [SETTINGS.url, None])
 @pytest.mark.parametrize(("columns", "age"), [("created_at:time", 604_800_000), ("", 0)])
 def test_clean_up_is_a_comment_that_works_without_its_sign(columns, age, url):
-    text = proposal_yaml(SETTINGS, proposed(polled(columns)), {}, url)
+    text = proposal_yaml(SETTINGS, proposed(polled(columns)), url)
     for shown, expected in ((text, None), (text.replace("# delete_after", "delete_after"), age)):
         document = YAML().load(shown)
         journal = document.get("config", document)["journals"]["outbox"]
@@ -119,7 +119,7 @@ def test_clean_up_is_a_comment_that_works_without_its_sign(columns, age, url):
 def test_clean_up_is_not_offered_where_it_is_refused():
     store = table("events", STORE, unique=("id", "stream_id version"))
     for tables in ([store], [table("t_1.outbox", PLAIN), table("t_2.outbox", PLAIN)]):
-        assert "delete_after_ms" not in proposal_yaml(SETTINGS, proposed(*tables), {}, "url")
+        assert "delete_after_ms" not in proposal_yaml(SETTINGS, proposed(*tables), "url")
 
 
 @pytest.mark.parametrize(

@@ -41,7 +41,8 @@ def test_a_proved_file_has_no_mark(run):
     found = run(outbox(), partitioner="crc32")
     assert found.marks == []
     assert "UNSURE" not in found.yaml
-    assert "#   - 30 of 30 records of `orders` reproduced\n" in found.yaml
+    assert "  30 of 30 records of `orders` reproduced\n" in found.notes
+    assert "reproduced" not in found.yaml
     assert "Read the last records of orders." in found.notes
     assert found.journal.topics.partitioner == "crc32"
     assert found.journal.columns.sent == {"status": ("sent",)}
