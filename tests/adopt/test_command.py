@@ -210,7 +210,7 @@ def test_a_row_that_its_mark_moves_to_another_partition_is_one_event(stage):
         "CREATE TABLE waiting PARTITION OF outbox_messages FOR VALUES IN (true)",
         "CREATE TABLE done PARTITION OF outbox_messages DEFAULT",
     )
-    assert "processed_at moves it to another partition" in discover(stage).err
+    assert "processed_at moves it to another partition" in discover(stage).out
     stage.bridge.call("init")
     stage.sql(_INSERT.format(1))
     stage.drain()

@@ -54,11 +54,11 @@ def test_tenants_lose_no_event_where_a_key_is_one_column(stage):
     without_tenant(stage)
     refused = stage.bridge.end_of_call("init")
     assert (refused.code, "holds several" in refused.err) == (3, True), refused
-    assert "`bridge init` may refuse them" in discover(stage).err
+    assert "`bridge init` may refuse them" in discover(stage).out
     refused = stage.bridge.end_of_call("init")
     assert (refused.code, "nothing shows their order" in refused.err) == (3, True), refused
     stage.sql("ALTER TABLE events ADD id serial")
-    assert "version is unique only with tenant_id" in discover(stage).err
+    assert "version is unique only with tenant_id" in discover(stage).out
     stage.bridge.call("init")
     stage.drain()
     assert sorted(dict(record.headers)["tenant_id"] for record in stage.records()) == [b"a", b"b"]
@@ -117,7 +117,7 @@ def test_a_mark_of_type_bit_is_read(stage):
         "CREATE TABLE outbox (id serial PRIMARY KEY, payload json, published bit(1) NOT NULL)",
         "INSERT INTO outbox VALUES (1, '{}', 1), (2, '{}', 0)",
     )
-    assert "found in 1 of the 2 sampled rows" in discover(stage).err
+    assert "found in 1 of the 2 sampled rows" in discover(stage).out
 
 
 def test_init_refuses_a_sent_value_that_misses_the_sent_rows(stage):

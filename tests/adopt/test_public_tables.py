@@ -58,7 +58,8 @@ def differences(stage, case):
     if "type" not in wanted and layout.event_type:
         wrong.append("type")
     marked = {part: bool(re.search(_MARKS[part], notes)) for part in wrong}
-    return marked, [word for word in case.get("warns", ()) if not re.search(rf"\b{word}", notes)]
+    said = "\n".join([notes, *re.findall("# UNSURE: .*", found.yaml)])
+    return marked, [word for word in case.get("warns", ()) if not re.search(rf"\b{word}", said)]
 
 
 def check(url, name, folder):

@@ -159,7 +159,7 @@ def test_a_row_that_a_poller_has_passed_over_stops_init(any_states):
     states.sql("ALTER TABLE outbox ADD n serial, ADD sent boolean NOT NULL DEFAULT false")
     states.change(a=[1, 2], b=[1, 2])
     states.sql("UPDATE outbox SET sent = true WHERE n IN (2, 3)")
-    with pytest.raises(AssertionError, match=r"such as \['a'\]"):  # `init` has failed
+    with pytest.raises(AssertionError, match="would follow the newer: 'a'"):  # `init` has failed
         states.start(columns={"id": "n", "sent": "sent"})
     states.sql("UPDATE outbox SET sent = true WHERE n = 1")  # as the hint says
     states.bridge.call("init")

@@ -199,7 +199,7 @@ def test_an_idle_worker_follows_a_reset_and_mirrors_its_offsets(run, shop, model
 
 def test_changed_tags_are_refused_until_a_reset(run, shop, model):
     catch_up(run.load("goes_on"), shop.config)
-    with pytest.raises(OperatorError, match=r"(?s)\['orders'\], not \['red'\].*projection reset"):
+    with pytest.raises(OperatorError, match=r"(?s)orders, but now reads red:.*projection reset"):
         catch_up(run.load("other_tags"), shop.config)
     assert "none of its topics exists" in run("reset", "other_tags", "--yes").err
     shop.publish(numbers("cleo", 1, 1), ["red"])

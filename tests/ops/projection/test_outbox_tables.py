@@ -283,7 +283,7 @@ def test_rows_in_an_unknown_order_need_a_decision(tmp_path, database_url, kafka,
     delete_records(stage.servers, f"{app}.order", 0, -1)
 
     said = model.refusal()
-    assert "['twice']" in said
+    assert "their keys include 'twice'\n" in said
     assert "`--if-unknown skip`" in said
     assert "left out: 2 rows" in model.rebuild("--if-unknown", "skip")
     assert model.values == {"once": [1]}

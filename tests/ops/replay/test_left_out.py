@@ -103,7 +103,7 @@ def test_rows_in_an_unknown_order_need_a_decision(tmp_path, database_url, kafka,
 
     refused = _replay(stage)
     assert (refused.code, _values(stage)) == (6, {})
-    assert "['twice']" in refused.err
+    assert "their keys include 'twice'\n" in refused.err
     assert _counts(stage, "--if-unknown", "skip", to="sure") == {"sent": 1, "unavailable": 2}
     assert _counts(stage, "--if-unknown", "publish") == {"sent": 3, "complete": True}
     assert _values(stage) == {"twice": [1, 2], "once": [1]}
