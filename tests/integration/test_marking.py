@@ -91,7 +91,7 @@ def test_a_row_that_the_relay_has_marked_is_not_taken_for_an_older_one_of_the_po
 
     again = ("replay", "--to", f"{outbox.app}--again", "--include-sent")
     refused = outbox.bridge.end_of_call(*again)
-    assert (refused.code, "the newer: 'a'" in refused.err) == (6, True)
+    assert (refused.code, "their keys include 'a'\n" in refused.err) == (6, True)
 
 
 @pytest.mark.sampled
