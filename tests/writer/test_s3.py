@@ -60,7 +60,7 @@ def test_an_invalid_append_is_refused(journal: S3Subject) -> None:
     for events in ([Event(type="", payload={})], [Event(type="T", payload=bytes(BYTES_MAX))]):
         with pytest.raises(InvalidEventError):
             journal.append("a", events)
-    with pytest.raises(InvalidEventError, match="1000 events"):
+    with pytest.raises(InvalidEventError, match="1,000 events"):
         journal.append("a", EVENTS_MAX + 1)
     client = journal.client
     for target, bucket, prefix in ((None, "b", "p"), (client, "b/c", "p"), (client, "b", "/p")):
