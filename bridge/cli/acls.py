@@ -34,6 +34,13 @@ __all__ = ["acls"]
     metavar="User:NAME",
     help="Principal for kafka-acls. Default: User:<sasl.username>, or else User:<app>.",
 )
+@click.option(
+    "--topic",
+    "topics",
+    metavar="NAME",
+    multiple=True,
+    help="A topic of the events; may be repeated. Needed if topics.name has no prefix.",
+)
 @click.option("--replay-to", metavar="TOPIC", help="Add a replay to this topic.")
 @journals_option
 @pass_state
@@ -42,6 +49,7 @@ def acls(
     format_: str,
     roles: tuple[Role, ...],
     principal: str | None,
+    topics: tuple[str, ...],
     replay_to: str | None,
     journal: str | None,
 ) -> None:
@@ -50,11 +58,12 @@ def acls(
     Covers the relay, the commands and projections. Does not connect to Kafka.
     """
     from bridge.kafka.acl.formats import kafka_acls_script, strimzi_acls  # noqa: PLC0415 - slow
-    from bridge.kafka.acl.required import ROLES, required_acls  # noqa: PLC0415
+    from bridge.kafka.acl.required import ROLES, limited_to, required_acls  # noqa: PLC0415
     from bridge.kafka.factory import kafka_settings  # noqa: PLC0415
 
     config = state.config
     needed = required_acls(config, state.journals(journal), roles or ROLES, replay_to)
+    needed = limited_to(needed, topics)
     if format_ == "strimzi":
         click.echo(strimzi_acls(needed))
         return

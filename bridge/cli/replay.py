@@ -22,7 +22,7 @@ __all__ = ["replay"]
 _RESULTS = {
     "dry_run": "would send {events} to {topic}; nothing was changed",
     "done": "sent {events} to {topic}",
-    "stopped": "stopped after {events} to {topic}; another run will not repeat them",
+    "stopped": "stopped after {events} to {topic}; another run will repeat none",
 }
 
 

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator
 from typing import Literal, NamedTuple, get_args
 
 from bridge.config import Config
+from bridge.errors import ConfigError
 from bridge.kafka.admin.topics import (
     cursor_topic_name,
     dead_letter_topic_name,
@@ -23,6 +24,7 @@ __all__ = [
     "Resource",
     "Role",
     "internal_topics",
+    "limited_to",
     "projection_group_name",
     "replay_transactional_id",
     "required_acls",
@@ -55,6 +57,7 @@ class Acl(NamedTuple):
 
 
 _CLUSTER = Resource("cluster", "kafka-cluster")
+_ANY_TOPIC = Resource("topic", "*")
 
 
 def required_acls(
@@ -69,6 +72,22 @@ def required_acls(
     found.add(Acl(Resource("group", READER_GROUP), "Describe"))
     implied = {Acl(acl.resource, "Describe") for acl in found if acl.operation == "Read"}
     return sorted(found - implied)
+
+
+def limited_to(acls: Collection[Acl], topics: Collection[str]) -> list[Acl]:
+    """Return sorted ACLs that name these topics in place of all topics of the cluster.
+
+    Raises:
+        ConfigError: some are for all topics, and no topic is given.
+    """
+    for_any = {acl for acl in acls if acl.resource == _ANY_TOPIC}
+    if for_any and not topics:
+        raise ConfigError(
+            "topics.name has no prefix, so the ACLs would cover all topics of the cluster",
+            "name each topic that the events go to with `--topic NAME`; `--topic '*'` grants all",
+        )
+    named = {Acl(Resource("topic", name), acl.operation) for acl in for_any for name in topics}
+    return sorted((set(acls) - for_any) | named)
 
 
 def projection_group_name(app: str, projection: str) -> str:
@@ -94,11 +113,12 @@ def tag_topics(config: Config, journal: str) -> list[Resource]:
     topics, names = config.topics_of(journal), topic_names(config, journal)
     literal = literal_tags(config, journal)
     known = names.of_tags(literal)
-    if len(literal) == len(topics.include) + len(topics.map):  # no wildcard
+    has_wildcard = len(literal) < len(topics.include) + len(topics.map)
+    if topics.mapped_only or not has_wildcard:
         return [Resource("topic", name) for name in known]
     template = topics.name.replace("{app}", config.app).replace("{journal}", journal)
     if not (prefix := template.partition("{tag}")[0]):
-        return [Resource("topic", "*")]
+        return [_ANY_TOPIC, *(Resource("topic", name) for name in known)]
     others = (Resource("topic", name) for name in known if not name.startswith(prefix))
     return [Resource("topic", prefix, prefixed=True), *others]
 

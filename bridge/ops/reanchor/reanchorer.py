@@ -22,6 +22,7 @@ from bridge.journals.ports.start import RecordsStart, RelistsRows
 from bridge.journals.registry import open_outbox_state, trigger_numbers_events
 from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.log_loss import LogLoss, describe_marked_rows, find_log_loss
+from bridge.ops.reanchor.prepared import await_prepared_transactions
 from bridge.ops.reanchor.report import Difference, DiffReport
 from bridge.reconcile.report import Doubt
 from bridge.reconcile.verdict import IfUnknown
@@ -202,6 +203,7 @@ class Reanchorer(CursorReset):
         self._comparison.close()
 
     def _prepare(self) -> None:
+        await_prepared_transactions(self._context)
         if isinstance(installer := self._context.open_installer(), RelistsRows):
             slowest = furthest_behind(self._cursors)
             used = last_rejected_number(self._context, self._cursors)

@@ -24,7 +24,7 @@ def bridge(tmp_path):
     [
         ({}, {"shop.": "prefix"}),
         ({"name": "{journal}.{tag}.v1"}, {"orders.": "prefix"}),
-        ({"name": "{tag}.events"}, {"*": "literal"}),
+        ({"name": "{tag}", "map": {"a": "b"}, "mapped_only": True}, {"b": "literal"}),
         (
             {"map": {"a": "shop.b", "c": "other"}, "all": "all"},
             {"shop.": "prefix", "other": "literal", "all": "literal"},
@@ -41,6 +41,19 @@ def test_tag_topics_are_covered_as_narrowly_as_possible(bridge, topics, expected
         "shop--orders--cursors": "literal",
         "shop--orders--parked": "literal",
     }
+
+
+def test_all_topics_are_granted_only_on_request(bridge):
+    configured = bridge.but_for("topics", {"name": "{tag}", "map": {"a": "b"}}, "topics")
+    refused = configured.end_of_call("acls")
+    assert (refused.code, refused.out, "`--topic NAME`" in refused.err) == (2, "", True)
+    for named in (["red", "blue"], ["*"]):
+        options = [f"--topic={name}" for name in named]
+        printed = YAML(typ="safe").load(configured.call("acls", "--format=strimzi", *options))
+        granted = {acl["resource"].get("name"): acl["operations"] for acl in printed}
+        assert ("*" in granted) == (named == ["*"])
+        for name in (*named, "b"):
+            assert granted[name] == ["Create", "DescribeConfigs", "Read", "Write"]
 
 
 def test_a_store_without_an_order_needs_its_heads_topic(bridge):
