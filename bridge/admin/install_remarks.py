@@ -12,10 +12,11 @@ _WHY_SHARED = "an older bridge installed them, or the role could not create a sc
 
 def created_objects(before: Sequence[str], after: Sequence[str]) -> list[str]:
     """Return a remark for each new object, given two results of `Installer.objects`."""
-    created = [f"created {description}" for description in after if description not in before]
+    created = [description for description in after if description not in before]
     if after and not created:
         return ["bridge's objects existed already, and are up to date"]
-    return created
+    schemas_first = sorted(created, key=lambda description: not description.startswith("schema "))
+    return [f"created {description}" for description in schemas_first]
 
 
 def next_step(config: Config, name: str, relay_role: str | None) -> str:

@@ -26,6 +26,9 @@ __all__ = ["can_be_compared", "poller_evidence", "record_risks", "surveyed_table
 
 _SEARCH_LIMIT_S: Final = 10.0
 
+_SLOW_COMMIT_MS: Final = 60_000
+"""A transaction that is open at the poller's last poll leaves an unsent row before a sent one."""
+
 
 def table_risks(config: Config, name: str) -> list[Risk]:
     """Return the unaccepted risks in the rows of an outbox table that is not set up yet.
@@ -102,7 +105,13 @@ def poller_evidence(context: JournalContext, *, searches_others: bool) -> Eviden
     payload = None if layout.payload == layout.identity else layout.payload
     search = TopicSearch(topics, rows, payload, _SEARCH_LIMIT_S)
     evidence = search.run(configured, searches_others=False)
-    if searches_others and journal.replaces_poller and not evidence.pairs:
+    if not searches_others or evidence.pairs or not journal.replaces_poller:
+        return evidence
+    # Unsent rows have no record anywhere, and could only resemble those of another service.
+    mark = layout.sent
+    has_sent_rows = mark and any(mark.matches(row.get(mark.column)) for row in rows.table.rows)
+    has_unused_topics = not configured.issubset(evidence.unexplained)
+    if has_sent_rows or has_unused_topics:
         return search.run((), searches_others=True)
     return evidence
 
@@ -132,12 +141,15 @@ def _passed_over_rows(config: Config, name: str) -> Risk | None:
         if marks.oldest_unsent is None or marks.oldest_unsent >= marks.newest:
             return None
         require_no_overtaken_rows(name, table, layout.sent, "then run `bridge init` again")
+    if marks.oldest_unsent_ms and marks.newest_ms - marks.oldest_unsent_ms <= _SLOW_COMMIT_MS:
+        return None
     what = (
         "the poller has passed over rows: some unsent ones are older than a sent one. It may have "
         "given them up, but bridge would publish them"
     )
     remedy = (
-        f"look at the oldest rows without the mark in {layout.sent.column}, mark those that must "
-        "stay unsent, and let the poller send the others"
+        f"look at the oldest rows without the mark in {layout.sent.column}, and mark those that "
+        "must stay unsent. The rows of a transaction that has committed since the poller's last "
+        "poll merely wait"
     )
     return Risk("held-rows", what, remedy)

@@ -8,7 +8,7 @@ __all__ = ["MESSAGES"]
 MESSAGES: Final[Mapping[str, str]] = {
     # Processes
     "started": "The process has started.",
-    "published": "This run has published or parked so many events, for these topics.",
+    "published": "The number of events that this run has published or parked, and their topics.",
     "stopped": "The process has stopped.",
     "fatal": "The process exits because of an error.",
     "holding": "The relay has stopped because of an error; the process stays up and retries.",

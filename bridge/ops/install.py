@@ -112,7 +112,7 @@ def _left_out(journal: str, sent: SentMark, marks: Marks) -> str:
         )
     example = f", such as those with {sent.column} {other}" if other else ""
     marked = count_of(marks.sent, "row is", "rows are")
-    unmarked = count_of(marks.unsent, "is not", "are not")
+    unmarked = count_of(marks.unsent, "lacks the mark", "lack the mark")
     return f"{marked} marked as sent and left out; {unmarked}{example}"
 
 

@@ -64,13 +64,17 @@ def payload_of(record: LogRecord, decoder: PayloadDecoder) -> bytes | None:
 
 
 def record_text(record: LogRecord, payload: bytes | None = None) -> str:
-    """Format a line: partition, offset, key, id, type, time, size and start of the payload."""
+    """Format a line: partition, offset, key, id, type, time, size and start of the payload.
+
+    A shape is the user's own envelope, so it is shown whole.
+    """
     value = record.value
+    shown = None if record.headers.get(FORMAT_HEADER) == b"shaped" else payload
     parts = [
         f"{record.partition}/{record.offset}",
         "-" if record.key is None else _shown(record.key),
         *(_shown(record.headers.get(name, b"-")) for name in ("ce_id", "ce_type", "ce_time")),
-        "null" if value is None else f"{len(value)} B  {_preview(payload or value)}",
+        "null" if value is None else f"{len(value)} B  {_preview(shown or value)}",
     ]
     return "  ".join(parts)
 

@@ -39,7 +39,10 @@ def test_the_record_of_an_earlier_row_takes_no_row_of_another_key(value):
     for keys in (["earlier"], [], ["a"]):
         records = log_records(Sent("orders", key, value) for key in keys)
         shadow.add_records(record._replace(value=value and record.value) for record in records)
-    assert shadow.finish().counts == "1 new row and 2 records: 1 agrees, 1 record has no new row"
+    assert (
+        shadow.finish().counts
+        == "1 new row and 2 records: 1 agrees, 1 record is of an older row or another producer"
+    )
 
 
 def test_a_distinctive_value_under_another_key_is_a_difference():

@@ -108,7 +108,7 @@ def test_only_unsent_rows_are_backfilled(outbox, log):
     outbox.poll(outbox.producer())
     outbox.add(*_KEYS[:3])
     outbox.configure_for(log=log, topics=_CRC32)
-    assert "8 rows are marked as sent and left out; 3 are not" in outbox.bridge.call("init")
+    assert "8 rows are marked as sent and left out; 3 lack the mark" in outbox.bridge.call("init")
     outbox.add(*_KEYS)
     outbox.drain()
     assert outbox.consumed() == outbox.written

@@ -1,8 +1,10 @@
 """A take-over publishes no row that the poller would not, and none twice."""
 
 import json
+from contextlib import closing
 
 import pytest
+from sqlalchemy import text
 
 from bridge.ops.cut_over.command import CutOverCommand
 from tests.integration.administration import Administrator
@@ -67,7 +69,7 @@ def test_a_row_that_the_poller_has_passed_over_is_a_question(outbox):
     outbox.configure_for(log=True, accept_risks=["held-rows", "unlimited-slot"])
     assert "1 key has an unsent row before a sent one" in _refusal(outbox, "init")
 
-    outbox.sql("UPDATE outbox SET message_key = 'b' WHERE id = 1")
+    outbox.sql("UPDATE outbox SET message_key = 'b', created_at = '2025-01-01' WHERE id = 1")
     outbox.configure_for(log=True)
     assert "the poller has passed over rows" in _refusal(outbox, "init")
 
@@ -75,6 +77,36 @@ def test_a_row_that_the_poller_has_passed_over_is_a_question(outbox):
     outbox.bridge.call("init")
     _drain(outbox)
     assert outbox.consumed() == outbox.written
+
+
+@_READERS
+def test_a_commit_after_the_last_poll_is_no_question(outbox, log):
+    slow_row = "INSERT INTO outbox (topic, message_key, body) VALUES (:topic, 'slow', :body)"
+    with closing(outbox.engine.connect()) as slow:
+        slow.execute(text(slow_row), {"topic": outbox.topic, "body": '{"n": 0}'})
+        outbox.add("a")
+        _poll(outbox)
+        slow.commit()
+    outbox.written["slow"].append(0)
+    outbox.configure_for(log=log)
+    outbox.bridge.call("init")
+    _drain(outbox)
+    assert outbox.consumed() == outbox.written
+
+
+def test_a_waiting_row_is_not_compared_with_another_services_records(outbox):
+    body = json.dumps({"note": "the same in both services"})
+    outbox.add("a")
+    _poll_and_delete(outbox)
+    Administrator(outbox.servers).create_topic(f"{outbox.topic}-of-others", {}, 1)
+    producer = outbox.producer()
+    producer.produce(f"{outbox.topic}-of-others", body, "other")
+    assert producer.flush(30) == 0
+    waiting = "INSERT INTO outbox (topic, message_key, body) VALUES (:topic, 'b', :body)"
+    outbox.sql(waiting, topic=outbox.topic, body=body)
+    outbox.configure_for(log=True, columns={"sent": False})
+    outbox.bridge.call("init")
+    assert "of-others" not in outbox.bridge.call("check", "--connect")
 
 
 def test_a_failed_proof_stops_the_first_start(outbox):

@@ -70,6 +70,12 @@ def test_bytes_that_are_not_utf8_are_base64() -> None:
     assert "null" in record_text(record(None))
 
 
+def test_a_shape_is_shown_whole_and_another_format_by_its_payload() -> None:
+    for name, shown in ((b"shaped", '{"data":7}'), (b"json", "7")):
+        formatted = record(b'{"data":7}')._replace(headers={"bridge_format": name})
+        assert record_text(formatted, b"7").endswith(f" B  {shown}")
+
+
 def test_a_long_payload_is_truncated() -> None:
     text = record_text(record("ä".encode() * 1000))
     assert text.count("ä") == 120

@@ -1,4 +1,4 @@
-"""Warn where bridge would publish a table's rows differently than its present relay may."""
+"""Warn where bridge would publish a table's rows differently than its poller may."""
 
 import math
 import re
@@ -50,14 +50,14 @@ def differences(
     if not (layout.id or layout.timestamp):
         found.append(
             "No id or time orders the present rows, so those of one key could be out of order, and "
-            "the relay refuses them. Set `columns.id` or `timestamp`, or let the present relay "
+            "the relay refuses them. Set `columns.id` or `timestamp`, or let the poller "
             "finish them first."
         )
     elif not layout.id:
         found.append(
             f"Only {layout.timestamp} orders the present rows, so those with equal times may be "
             "published out of order; on MySQL the relay refuses them. Set `columns.id`, or let the "
-            "present relay finish them first."
+            "poller finish them first."
         )
     if knows_records:
         return found
@@ -108,7 +108,7 @@ def _sign_of_update(table: TableFacts, layout: Layout) -> str | None:
     name = reference(layout.payload).column
     facts = table.columns[name]
     if any(row[name] in _PLACEHOLDERS for row in table.rows):
-        return f"{name} is empty in some sampled rows"
+        return f"{name} is empty in some sampled rows, or only {{}}"
     return f"An INSERT may leave out {name}" if facts.nullable or facts.has_default else None
 
 

@@ -13,6 +13,7 @@ from bridge.layouts.marks import MARK, STATUS, WHEN
 from bridge.layouts.references import reference, written
 
 __all__ = [
+    "OPTIONAL_KEY",
     "Guess",
     "Guesses",
     "bookkeeping_columns",
@@ -49,6 +50,8 @@ class Guess(NamedTuple):
 
 Guesses = dict[str, Guess]
 """The key ``layout``, and keys of ``columns``."""
+
+OPTIONAL_KEY = "the key may be NULL; such a row is sent under its event id"
 
 _OF = "(domain|integration|outbox)?(event|message|msg|evt)"
 _ID = "(id|uuid|guid|identifier|key)"
@@ -320,11 +323,11 @@ class _Guesser:
             is_text = [key_text(value).encode() == value for value in table.values(name)]
             self.found["key_format"] = Guess("bytes", reason, not (is_text and all(is_text)))
             if identity and table.columns[name].nullable:
-                self.found["optional_key"] = Guess(True)
+                self.found["optional_key"] = Guess(True, OPTIONAL_KEY)
         elif name in numbered and table.columns[numbered[name]][:2] == ("integer", False):
             self.found["sequence_nr"] = Guess(numbered[name], f"it is unique with {name}")
         elif identity and (name not in table.columns or table.columns[name].nullable):
-            self.found["optional_key"] = Guess(True)
+            self.found["optional_key"] = Guess(True, OPTIONAL_KEY)
 
     def _tags(self) -> None:
         """A row without a tag has no topic, so a column must have a value in every row."""

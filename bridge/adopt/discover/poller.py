@@ -1,4 +1,4 @@
-"""Guess what the table's present relay does: its topics, and how it marks a row as sent."""
+"""Guess what the table's poller does: its topics, and how it marks a row as sent."""
 
 import re
 from collections.abc import Iterator
@@ -45,7 +45,7 @@ def topic_name(table: TableFacts, name: str, layout: Layout) -> Guess:
             )
         return Guess("{app}.{tag}", reason, True)
     reason = (
-        f"the existing topics that {column} names, so stop their producer first; "
+        f"column {column} names topics that exist, so stop their producer first; "
         '"{app}.{tag}" for a trial. `bridge check --connect` says if they need topics.partitioner'
     )
     odd = [tag for tag in map(str, table.values(column)) if escape_tag(tag) != tag]

@@ -115,7 +115,7 @@ def discover_config(
         "Or, for a trigger in place of the log, run discover again after this": [
             obstacle.remedy for obstacle in proposal.for_trigger
         ],
-        "Compare with the table's present relay": differences(
+        "Where bridge may differ from your poller": differences(
             proposal.table, layout, wall_clock_ms(), knows_records=bool(poller.proof)
         ),
         f"{len(parked)} of {sampled} would be parked": parked[:1],

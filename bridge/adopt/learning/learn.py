@@ -179,7 +179,8 @@ class _Learner:
         own = (layout.identity, layout.id, columns.get("trace_context", Guess(None)).value)
         kept = [name for name in layout.headers if name in own or is_kept(reference(name).header)]
         if kept != list(layout.headers):
-            columns["headers"] = Guess(kept, "without the columns that the poller's records lack")
+            reason = "the poller's headers, and the row's id, by which bridge knows its records"
+            columns["headers"] = Guess(kept, reason)
         placed = self._proposal.records.get("headers", {})
         headers = {name: guess for name, guess in placed.items() if is_kept(name)}
         self._revise(columns=columns, records={**self._proposal.records, "headers": headers})

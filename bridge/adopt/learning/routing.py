@@ -6,7 +6,13 @@ from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 from bridge.admin.text import listed
-from bridge.adopt.discover.guessing import Guess, Guesses, bookkeeping_columns, names_topic
+from bridge.adopt.discover.guessing import (
+    OPTIONAL_KEY,
+    Guess,
+    Guesses,
+    bookkeeping_columns,
+    names_topic,
+)
 from bridge.adopt.discover.tables import key_text, text_at
 from bridge.adopt.learning.documents import as_text
 from bridge.adopt.learning.evidence import Evidence
@@ -149,7 +155,7 @@ def key_columns(evidence: Evidence, layout: Layout, before: Guess | None) -> Gue
     return {
         "persistence_id": guess._replace(value=source),
         "key_format": Guess("text" if layout.binary_key else None),
-        "optional_key": Guess(True if may_be_null and layout.identity else None),
+        "optional_key": Guess(True if may_be_null and layout.identity else None, OPTIONAL_KEY),
     }
 
 

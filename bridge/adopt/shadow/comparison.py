@@ -76,7 +76,11 @@ class ShadowReport:
             (self.differing.total(), "differs", "differ"),
             (self.lost, "row was passed over by the poller", "rows were passed over by the poller"),
             (self.waiting, "row still waits for it", "rows still wait for it"),
-            (self.without_row, "record has no new row", "records have no new row"),
+            (
+                self.without_row,
+                "record is of an older row or another producer",
+                "records are of older rows or other producers",
+            ),
         )
         results = [count_of(self.reproduced, "agrees", "agree")]
         results += [count_of(count, one, many) for count, one, many in others if count]

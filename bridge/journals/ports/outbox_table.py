@@ -53,6 +53,7 @@ class Marks(NamedTuple):
         newest: the highest id or time of a marked row; 0 if there is none.
         other: a value of the column that is neither a mark nor false, zero or empty.
         oldest_unsent: the lowest id or time of a row without the mark.
+        newest_ms, oldest_unsent_ms: the same by time alone; 0 if that is unknown.
     """
 
     sent: int
@@ -60,6 +61,8 @@ class Marks(NamedTuple):
     newest: int
     other: str | None
     oldest_unsent: int | None
+    newest_ms: int
+    oldest_unsent_ms: int
 
 
 class OutboxTable(Protocol):

@@ -32,27 +32,27 @@ def check_configuration(config: Config, journals: Iterable[str]) -> Iterator[Che
             f"ordering {_ordering(journal)}, start {journal.start}"
         )
         yield CheckResult("ok", ABOUT, what)
-        if journal.topics is not None:
-            yield CheckResult("ok", ABOUT, f"journal {name}: {_topics(config.topics_of(name))}")
+        yield CheckResult("ok", ABOUT, f"journal {name}: {_topics(config.topics_of(name))}")
         records = config.records_of(name)
-        if records.description != "raw":
+        if records.value:
+            yield CheckResult("ok", ABOUT, f"journal {name}: records in the shape of records.value")
+        elif records.description != "raw":
             yield CheckResult("ok", ABOUT, f"journal {name}: records in {records.description}")
         if records.schemas:
             yield from catch_errors(ABOUT, check_folder(records.schemas))
         yield from _check_map(config.topics_of(name), topic_names(config, name))
-    yield CheckResult("ok", ABOUT, _topics(config.topics))
 
 
 def _publisher(config: Config) -> Iterator[CheckResult]:
     reason = librdkafka_reason(config.kafka.publisher, kafka_settings(config))
-    yield CheckResult(
-        "ok", ABOUT, f"publisher librdkafka: {reason}" if reason else "publisher bulk"
-    )
+    chosen = f"librdkafka: {reason}" if reason else "bulk, bridge's own Kafka client"
+    yield CheckResult("ok", ABOUT, f"publisher {chosen}")
 
 
 def _topics(topics: Topics) -> str:
     complete = f", all events to {topics.all}" if topics.all else ""
-    return f"topics {topics.name}, {count_of(topics.partitions, 'partition')}{complete}"
+    partitions = count_of(topics.partitions, "partition")
+    return f"topics {topics.name}{complete}; a new one gets {partitions}"
 
 
 def colliding_topics(names: Iterable[str]) -> list[tuple[str, str]]:

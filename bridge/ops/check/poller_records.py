@@ -24,6 +24,7 @@ _REPEAT_HINT: Final = (
     "if the poller keeps a last id or time, set `columns.sent: false`, and run `bridge cut-over` "
     "before the first relay; otherwise name its mark in `columns.sent`"
 )
+_CUT_OVER_HINT: Final = "run `bridge cut-over` after `bridge init`, and before the first relay"
 
 
 def check_poller_records(context: JournalContext) -> Iterator[CheckResult]:
@@ -45,7 +46,8 @@ def check_poller_records(context: JournalContext) -> Iterator[CheckResult]:
     if repeated := _repeated_rows(context.journal, evidence):
         rows = count_of(repeated, "row")
         what = f"the relay would publish at least {rows} again that the poller has sent"
-        yield CheckResult("warning", about, what, _REPEAT_HINT)
+        hint = _CUT_OVER_HINT if context.journal.replaces_poller_without_mark else _REPEAT_HINT
+        yield CheckResult("warning", about, what, hint)
 
 
 def _repeated_rows(journal: Journal, evidence: Evidence) -> int:

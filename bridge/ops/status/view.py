@@ -225,4 +225,4 @@ def _blocker_text(blocker: Blocker) -> str:
     ]
     details = ", ".join(part for part in known if part)
     what = f"transaction {blocker.transaction}, {whose} ({details})"
-    return f"{what}: if it has written events, they wait until it ends"
+    return f"{what}: any events that it has written wait until it ends, but no others"

@@ -133,8 +133,9 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         )
 
     def marks(self) -> Marks:
-        [(sent, unsent, newest, other, oldest)] = self._by_mark("marks")
-        return Marks(sent, unsent, int(newest), other, None if oldest is None else int(oldest))
+        [(sent, unsent, newest, other, oldest, *times_ms)] = self._by_mark("marks")
+        oldest = None if oldest is None else int(oldest)
+        return Marks(sent, unsent, int(newest), other, oldest, *map(int, times_ms))
 
     def _overtaken(self) -> Sequence[tuple[Any, ...]]:
         return [tuple(map(decoded, row)) for row in self._by_mark("overtaken")]
@@ -143,7 +144,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         session, layout = self._connected(), self._table.layout
         found = columns(session, self._table.table)
         row = self._row(found)
-        moment = row.time if layout.timestamp else "0"
+        moment = time = row.time if layout.timestamp else "0"
         if layout.id and layout.id in found and found[layout.id].kind in INTEGER_TYPES:
             moment = row.column(layout.id)
         statement = load(_FILE, name).format(
@@ -152,6 +153,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             journal_table=quoted(self._table.table),
             is_sent=row.is_sent,
             moment=moment,
+            time=time,
             mark=row.sent_mark,
             unmarked=literal(UNMARKED),
         )

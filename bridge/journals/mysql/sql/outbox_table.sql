@@ -40,8 +40,9 @@ STRAIGHT_JOIN {journal_table} AS raw FORCE INDEX ({key_index}) ON ({primary_key}
 -- name: marks
 SELECT COUNT(IF(is_sent, 1, NULL)), COUNT(IF(is_sent, NULL, 1)),
        COALESCE(MAX(IF(is_sent, moment, NULL)), 0),
-       MAX(IF(is_sent OR mark REGEXP {unmarked}, NULL, mark)), MIN(IF(is_sent, NULL, moment))
-FROM (SELECT {is_sent} AS is_sent, {moment} AS moment, {mark} AS mark
+       MAX(IF(is_sent OR mark REGEXP {unmarked}, NULL, mark)), MIN(IF(is_sent, NULL, moment)),
+       COALESCE(MAX(IF(is_sent, time_ms, NULL)), 0), COALESCE(MIN(IF(is_sent, NULL, time_ms)), 0)
+FROM (SELECT {is_sent} AS is_sent, {moment} AS moment, COALESCE({time}, 0) AS time_ms, {mark} AS mark
       FROM {journal_table} AS raw) AS marked
 
 -- name: any_mark

@@ -101,7 +101,8 @@ def _escaped(texts: Sequence[str]) -> Sequence[str]:
 def _marks(conn: _Conn, table: JournalTable, name: str = "marks") -> list[TupleRow]:
     layout, columns = table.layout, event_columns(table, "raw")
     is_bare = layout.timestamp and not reference(layout.timestamp).members
-    has_moment = table.rising_id or (is_bare and layout.time_format != "text")  # before `init`
+    has_time = is_bare and layout.time_format != "text"  # one that can be read before `init`
+    has_moment = table.rising_id or has_time
     statement = compose(
         _FILE,
         name,
@@ -110,6 +111,7 @@ def _marks(conn: _Conn, table: JournalTable, name: str = "marks") -> list[TupleR
         rows=application_rows(table),
         is_sent=sql.SQL(is_sent(layout, "raw")),
         moment=sql.SQL(columns["moment"] if has_moment else "0"),
+        time=sql.SQL(columns["timestamp"] if has_time else "0"),
         mark=sql.Identifier("raw", layout.sent.column if layout.sent else ""),
         unmarked=sql.Literal(UNMARKED),
     )
@@ -157,10 +159,12 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
     def marks(self) -> Marks:
         with self._session() as conn:
             found = [_marks(conn, table)[0] for table in self._table.by_group]
-        sent, unsent, moments, others, first_unsent = zip(*found, strict=True)
+        sent, unsent, moments, others, first_unsent, sent_ms, unsent_ms = zip(*found, strict=True)
         other = max(filter(None, others), default=None)
         oldest = min((moment for moment in first_unsent if moment is not None), default=None)
-        return Marks(sum(sent), sum(unsent), max(moments), other, oldest)
+        return Marks(
+            sum(sent), sum(unsent), max(moments), other, oldest, max(sent_ms), min(unsent_ms)
+        )
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         with self._session() as conn:

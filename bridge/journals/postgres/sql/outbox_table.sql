@@ -33,8 +33,11 @@ ORDER BY conparentid, 2, 1
 SELECT count(*) FILTER (WHERE is_sent), count(*) FILTER (WHERE NOT is_sent),
        coalesce(max(moment) FILTER (WHERE is_sent), 0)::bigint,
        max(mark) FILTER (WHERE NOT is_sent AND mark !~ {unmarked}),
-       min(moment) FILTER (WHERE NOT is_sent)::bigint
-FROM (SELECT {is_sent} AS is_sent, {moment} AS moment, {mark}::text COLLATE "C" AS mark
+       min(moment) FILTER (WHERE NOT is_sent)::bigint,
+       coalesce(max(time_ms) FILTER (WHERE is_sent), 0)::bigint,
+       coalesce(min(time_ms) FILTER (WHERE NOT is_sent), 0)::bigint
+FROM (SELECT {is_sent} AS is_sent, {moment} AS moment, coalesce({time}, 0) AS time_ms,
+             {mark}::text COLLATE "C" AS mark
       FROM {rows} AS raw) AS marked
 
 -- name: any_mark
