@@ -225,12 +225,11 @@ def test_config_alone_installs_and_the_relays_hold_until_init_has_run(
     config = {
         "app": app,
         "kafka": {"bootstrap_servers": pod_brokers},
-        "journals": {
-            "orders": {"url": f"postgres://postgres:owner@{pod_database}", "layout": "bridge"}
-        },
+        "journals": {"orders": {"url": "${DATABASE_URL}", "layout": "bridge"}},
         "relay": {"hold_retry_ms": 1000},
     }
-    assert "config seems to hold a password" in namespace.deploy({"config": config})
+    url = {"name": "DATABASE_URL", "value": f"postgres://postgres:owner@{pod_database}"}
+    namespace.deploy({"config": config, "env": [url]})
 
     def holding():
         pods = namespace.pods("relay").values()
@@ -303,6 +302,7 @@ def test_the_page_deploys_relays_for_an_outbox_table(
     _build_the_image, *deployment = _commands(page, "helm install")
     script = "\n".join([earlier_steps, *deployment]).replace("registry.example.com/", "")
     script = script.replace("kafka:9092", pod_brokers).replace("--app shop", f"--app {app}")
+    script = script.replace("shop-db", f"{app}-db")  # `discover` names the Secret after the app
     script = re.sub(r"\w+\.yaml", rf"{tmp_path}/\g<0>", script)
     url = f"postgresql://postgres:owner@{pod_database}"
     namespace.shell(

@@ -252,7 +252,7 @@ class TopicSearch:
         if self._read_topics:
             yield f"Read the last records of {listed(self._read_topics)}."
         if others := sorted(set(self._searched) - set(self._read_topics)):
-            yield f"Also searched the end of {listed(others)}, without a match."
+            yield f"Searched the end of {listed(others)}, without a match."
         if self._denied:
             yield f"The ACLs do not allow reading {listed(self._denied)}."
         yield from dict.fromkeys(self._gaps)

@@ -66,7 +66,7 @@ def test_without_records_the_proposal_is_that_of_the_table_alone(run):
     found = run(outbox(), count=0, more=[Sent("other", "k", {"total": 99})])
     assert found.journal.topics.name == "{app}.{tag}"
     assert {"sent", "payload", "topics.name"} <= set(found.marks)
-    assert "Also searched the end of other, without a match." in found.notes
+    assert "Searched the end of other, without a match." in found.notes
 
 
 def test_a_short_payload_in_a_foreign_topic_is_no_evidence(run):
