@@ -46,6 +46,7 @@ class Guide:
     configuration: str
     """With `delete_after_ms` in its last line."""
     shadow: str
+    """Empty if the guide has no shadow run."""
     init: str
     first_start: str
     relay: str
@@ -205,7 +206,8 @@ def follow(guide, outbox, folder, *, log, deletes):
                 assert re.search(_proof(guide, outbox.topic), proof), proof
                 path = folder / "bridge.yaml"
                 _check_and_edit(path, guide.configuration, log=log, deletes=deletes)
-                assert " agree" in shell.run(re.sub(r"\d+", "3", guide.shadow))
+                if guide.shadow:
+                    assert " agree" in shell.run(re.sub(r"\d+", "3", guide.shadow))
             assert "are marked as sent" in shell.run(guide.init) or deletes
             _add_an_old_row(outbox)
             shell.run(guide.first_start)

@@ -58,7 +58,7 @@ def _guide(database):
     page = subprocess.check_output(command, cwd=_ROOT, encoding="utf-8")
     page = re.sub(r"(?m)^   (?=[^ ])", "", page)  # the blocks of a numbered list
     table, roles, mark_all, delete_all = code_blocks(page, "sql")
-    discover, shadow, init, first_start, relay, check, *going_back = code_blocks(page, "sh")
+    discover, init, first_start, relay, check, *going_back = code_blocks(page, "sh")
     list_parked, publish_the_rest, uninstall = going_back
     return Guide(
         table=table,
@@ -67,7 +67,7 @@ def _guide(database):
         discover=discover,
         proof=code_blocks(page, "text")[0],
         configuration=code_blocks(page, "yaml")[0],
-        shadow=shadow,
+        shadow="",
         init=init,
         first_start=first_start,
         relay=relay,

@@ -296,6 +296,9 @@ class SqlStore:
         self._connected = database
         try:
             await database.connect()
+            if not self._was_open:  # first, because their locks would block a migration
+                async with database.transaction("ending abandoned batches") as connection:
+                    await roll_back_prepared_batches(connection)
             if not self._was_open and self._wants_own_schema:
                 await use_own_schema(database)
             self._tables = database.tables
@@ -305,8 +308,6 @@ class SqlStore:
                     await database.dialect.check_tables(connection)
                     database.dialect.schema = await database.dialect.find_schema(connection)
                     self.locks = await sql_locks(database, connection)
-                async with database.transaction("ending abandoned batches") as connection:
-                    await roll_back_prepared_batches(connection)
         except BaseException:
             await database.disconnect()
             raise
