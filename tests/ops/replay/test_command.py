@@ -159,7 +159,7 @@ def test_signals_duplicate_nothing_and_the_relay_goes_on(shop):
             running.send(signal.SIGTERM)
             assert running.wait() == 130
             sent = len(ids(shop, "--replay-1"))
-            assert f"stopped after {sent} events" in running.printed()
+            assert f"stopped after {sent:,} event" in running.printed()
         with Relay(slowly, "replay", "--to", topic, "--key", "p") as running:
             wait_until(lambda: len(ids(shop, "--replay-1")) > sent, 60, "it sends more")
             _write(shop, ("p", 5_001))

@@ -65,9 +65,9 @@ def differences(found: Round) -> dict[FindingKind, list[Event]]:
     }
 
 
-def published(shop: Shop) -> None:
+def published(shop: Shop, code: int = 0) -> None:
     """Wait until the relay has nothing to do."""
-    wait_until(lambda: not shop.verify(code=0)["not_published_yet"], 60, "the relay")
+    wait_until(lambda: not shop.verify(code=code)["not_published_yet"], 60, "the relay")
 
 
 def bypass_the_relay(shop: Shop, pid: str, seq: int) -> None:
@@ -178,8 +178,8 @@ def test_concurrent_relay_and_operator_activity_is_no_difference(
             step()
             assert differences(next_round(rounds)) == {}
     assert sum(commits) > len(steps)
-    published(shop)
-    counted = shop.differences(code=6)  # the discard is an open report
+    published(shop, code=6)  # the discard is an open report
+    counted = shop.differences(code=6)
     assert set(counted) == {"late", "discarded", "compacted"}, counted
 
 
