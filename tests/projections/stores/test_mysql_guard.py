@@ -157,6 +157,9 @@ def test_a_read_model_on_galera(private_mysql, request):
         "binlog-format": "ROW",
         "innodb-autoinc-lock-mode": "2",
     }
-    model = Model(private_mysql(settings).create_database())
+    server = private_mysql(settings)
+    ready = "SHOW STATUS LIKE 'wsrep_ready'"
+    wait_until(lambda: server.run(ready) == (("wsrep_ready", "ON"),), what="a ready node")
+    model = Model(server.create_database())
     assert model.run("SELECT @@wsrep_on") == [1]
     model.assert_stops_at_the_bad_event(then(lambda tx: tx.commit()))
