@@ -15,12 +15,17 @@ from typing import Any, Final
 from django.db import Error, connections
 
 from bridge.django.unpooled import unpooled_connections, use_connections
+from bridge.retry import attempts
 
 __all__ = ["ConnectionThread"]
 
 type _Outcome = Future[tuple[Any, BaseException | None]]
 
 _CANCEL_S: Final = 5.0
+_INTERRUPT_PAUSE_S: Final = 0.05
+
+UNWIND_S = 1.0
+"""How long an interrupted function may take to return."""
 
 
 class ConnectionThread:
@@ -38,7 +43,8 @@ class ConnectionThread:
         self.is_abandoned = False
         self._alias = alias
         self._calls: SimpleQueue[tuple[Callable[[], object], _Outcome] | None] = SimpleQueue()
-        Thread(target=self._serve, name="bridge-django", daemon=True).start()
+        self._thread = Thread(target=self._serve, name="bridge-django", daemon=True)
+        self._thread.start()
 
     async def open(self) -> None:
         """Connect with Django's settings, beside its pool. Raises the driver's error."""
@@ -110,8 +116,8 @@ class ConnectionThread:
             return
         driver, steps = self.driver, ExitStack()  # the last step runs first
         if self.wrapper.vendor == "sqlite":
-            steps.callback(driver.rollback)
-            steps.callback(driver.interrupt)
+            self._calls.put(None)
+            steps.callback(self._end_sqlite_transaction)
         else:
             with suppress(Exception):  # it is broken already
                 source = getattr(driver, "_sock", driver)  # PyMySQL has no `fileno`
@@ -120,6 +126,19 @@ class ConnectionThread:
             if self.wrapper.vendor == "postgresql":  # a running statement ignores the socket
                 steps.callback(driver.cancel_safe, timeout=_CANCEL_S)
         Thread(target=_try, args=[steps.close], name="bridge-django-abort", daemon=True).start()
+
+    def _end_sqlite_transaction(self) -> None:
+        """Interrupt the statement, so that the thread ends and closes its connection.
+
+        Roll back from here only if the thread hangs outside SQLite. Beside a statement, that can
+        freeze the process: the rollback holds SQLite's mutex while the authorizer waits for the
+        GIL, and the statement holds the GIL while it waits for that mutex.
+        """
+        for _ in attempts(UNWIND_S, _INTERRUPT_PAUSE_S):
+            if not self._thread.is_alive():
+                return
+            self.driver.interrupt()  # has no effect on a statement that is about to begin
+        self.driver.rollback()
 
 
 def _try(function: Callable[[], object]) -> None:

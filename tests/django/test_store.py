@@ -18,7 +18,7 @@ from django.db import (
 from django.db.models import F, Sum
 
 from bridge.core.projection.offsets import PartitionKey
-from bridge.django import DjangoStore
+from bridge.django import DjangoStore, connection_thread
 from bridge.django.testing import apply_events
 from bridge.errors import ConfigError, OperatorError
 from bridge.projections import Dispatcher, Event, Projection
@@ -343,6 +343,24 @@ def test_a_statement_that_hangs_is_ended():
     handler, _ = then(lambda: sql(endless), once=True)
     project(handler, DjangoStore(), timeout_s=1.5)
     assert applied() == ALL
+
+
+@on_sqlite
+def test_no_other_thread_rolls_back_beside_an_interrupted_statement(monkeypatch):
+    """That could freeze the process, because the authorizer needs the GIL."""
+    monkeypatch.setattr(connection_thread, "UNWIND_S", 60)
+    threads, endless = (
+        set(),
+        "WITH r AS (SELECT 1 UNION ALL SELECT 1 FROM r) SELECT count(*) FROM r",
+    )
+
+    def hang():
+        connection.connection.set_trace_callback(lambda _: threads.add(threading.get_ident()))
+        sql(endless)
+
+    handler, _ = then(hang, once=True)
+    project(handler, DjangoStore(), timeout_s=1.5)
+    assert (applied(), len(threads)) == (ALL, 1)
 
 
 @on_postgres
