@@ -7,6 +7,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
 import psycopg
 import pytest
@@ -44,6 +45,35 @@ _TO_THE_PAST = f"UPDATE events SET timestamp = timestamp - {7 * _A_DAY_MS}"
 _TO_THE_PRESENT = f"UPDATE events SET timestamp = timestamp + {7 * _A_DAY_MS}"
 _ODD = "sequence_nr % 2 = 1"
 _IN_THE_PAST = f"timestamp < {_YESTERDAY_ENDS_MS}"
+
+
+class _Moves(NamedTuple):
+    """A partitioned table, and the statements that move its rows to the other partition."""
+
+    tables: tuple[str, ...]
+    away: str
+    back: str
+
+
+_BY_TIME = _Moves(
+    _PARTITIONED,
+    f"{_TO_THE_PAST} WHERE NOT {_IN_THE_PAST}",
+    f"{_TO_THE_PRESENT} WHERE {_IN_THE_PAST}",
+)
+_BY_FLAG = _Moves(
+    (
+        "CREATE TABLE events (persistence_id text NOT NULL, sequence_nr bigint NOT NULL, "
+        "payload text NOT NULL, tags text, timestamp bigint NOT NULL, "
+        "archived boolean NOT NULL DEFAULT false, "
+        "PRIMARY KEY (persistence_id, sequence_nr, archived)) PARTITION BY LIST (archived)",
+        "CREATE TABLE events_past PARTITION OF events FOR VALUES IN (true)",
+        "CREATE TABLE events_now PARTITION OF events FOR VALUES IN (false)",
+        *ACTOR_TS_OUTBOX.foreign_tables[1:],
+    ),
+    "UPDATE events SET archived = true WHERE NOT archived",
+    "UPDATE events SET archived = false WHERE archived",
+)
+"""To the trigger, a row with another time is a new event that reuses a number, and is parked."""
 
 _NUMBERING = (
     *ACTOR_TS_OUTBOX.foreign_tables,
@@ -208,13 +238,17 @@ def _stored(stage: ForeignStage) -> list[Event]:
 
 
 @pytest.mark.parametrize(
-    "target", [pytest.param(ACTOR_TS_OUTBOX, marks=_SLOW), ACTOR_TS_COLUMNS], ids=_name
+    ("target", "moves"),
+    [
+        pytest.param(ACTOR_TS_OUTBOX, _BY_FLAG, marks=_SLOW, id=ACTOR_TS_OUTBOX.name),
+        pytest.param(ACTOR_TS_COLUMNS, _BY_TIME, id=ACTOR_TS_COLUMNS.name),
+    ],
 )
 def test_rows_moved_between_partitions_are_not_duplicated(
-    target: Target, environment: Environment
+    target: Target, moves: _Moves, environment: Environment
 ) -> None:
     """Rows are moved with a relay running, with none running, and back again."""
-    target = replace(target, foreign_tables=_PARTITIONED)
+    target = replace(target, foreign_tables=moves.tables)
     with foreign_stage(environment, target) as stage:
         stage.attach()
         writers = HostileWriters(stage.writer_url, target, 2_000, writers=4)
@@ -225,23 +259,23 @@ def test_rows_moved_between_partitions_are_not_duplicated(
                 while writers.running:
                     writers.wait_for_more(150)
                     relay.check_alive()
-                    _move_to_and_fro(stage)
+                    _move_to_and_fro(stage, moves)
                 written = writers.ground_truth(_WRITING_LIMIT_S)
             finally:
                 writers.abandon()
-            assert _move_to_and_fro(stage) > 0
+            assert _move_to_and_fro(stage, moves) > 0
             assert relay.terminate() == 0
-        assert stage.execute(f"{_TO_THE_PAST} WHERE NOT {_IN_THE_PAST}") > 0
+        assert stage.execute(moves.away) > 0
         stage.catch_up()
-        assert stage.execute(f"{_TO_THE_PRESENT} WHERE {_IN_THE_PAST}") > 0
+        assert stage.execute(moves.back) > 0
         stage.catch_up()
         stage.require_sound(written, rewritten=True)
 
 
-def _move_to_and_fro(stage: ForeignStage) -> int:
+def _move_to_and_fro(stage: ForeignStage, moves: _Moves) -> int:
     """Move all rows to the earlier partition and half of them back; return how many came back."""
-    stage.execute(f"{_TO_THE_PAST} WHERE NOT {_IN_THE_PAST}")
-    return stage.execute(f"{_TO_THE_PRESENT} WHERE {_IN_THE_PAST} AND {_ODD}")
+    stage.execute(moves.away)
+    return stage.execute(f"{moves.back} AND {_ODD}")
 
 
 @pytest.mark.slow

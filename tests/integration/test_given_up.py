@@ -80,7 +80,7 @@ def test_marked_rows_of_a_lost_log_are_published_or_counted(request, outbox, pro
     said = outbox.bridge.call("cursors", "reanchor", "--yes", "--drop-events")
     assert "3 rows are marked as sent (1 was at the first" in said
     assert ("no id or time shows" in said) is not has_age
-    assert outbox.consumed() == {"a": [1, 2] if has_age else [1], "b": [0]}
+    assert outbox.consumed() == {"b": [0]} | ({"a": [1, 2]} if has_age else {})
     assert _given_up(outbox) == ["reanchor"]
 
 

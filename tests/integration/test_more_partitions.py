@@ -10,7 +10,7 @@ from confluent_kafka.admin import AclOperation, ResourceType
 
 from bridge.config import load_config
 from bridge.core.model.murmur2 import partition_of
-from bridge.errors import OperatorError, UnavailableError
+from bridge.errors import UnavailableError
 from bridge.kafka.acl.errors import AclError
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import brokers_of
@@ -190,7 +190,7 @@ def test_a_running_relay_stops_and_dead_letters_are_found_across_a_switch(sqlite
 
 
 @pytest.mark.slow
-def test_a_projection_without_the_acl_runs_until_the_topic_grows(
+def test_a_projection_that_may_not_read_the_cursors_stops(
     tmp_path, fragile_kafka, app, database_url
 ):
     stage = SqliteStage(tmp_path, fragile_kafka.bootstrap_servers, app)
@@ -211,23 +211,9 @@ def test_a_projection_without_the_acl_runs_until_the_topic_grows(
 
     journal.publish()
     set_denied(True)
-    catch_up(model.projection(tags=["red"]), journal.config)
-    journal.assert_applied(model)
+    with pytest.raises(AclError, match="--cursors"):  # a topic's growth would go unnoticed
+        catch_up(model.projection(tags=["red"]), journal.config)
 
     set_denied(False)
-    journal.switch(4)
-    set_denied(True)
-
-    async def overtaken():
-        """Apply only the new partitions first, as a faster worker would."""
-        projection = model.projection(name="blind", tags=["red"])
-        async with asyncio.timeout(60), projection.running(journal.config) as running:
-            consumer = running._worker._consumer
-            assigned = consumer.assigned
-            consumer.assigned = lambda: [tp for tp in assigned() if tp[1] > 1]
-            await model.holds(len(_ENTITIES) * 2 + 1)
-            consumer.assigned = assigned
-            await running.until_caught_up()
-
-    with pytest.raises(OperatorError, match="this event was overtaken"):
-        asyncio.run(overtaken())
+    catch_up(model.projection(tags=["red"]), journal.config)
+    journal.assert_applied(model)

@@ -91,11 +91,10 @@ def test_verify_finds_a_changed_row_and_a_lost_record(outbox):
     outbox.drain()
     outbox.sql("""UPDATE outbox SET payload = '{"n": 9}' WHERE aggregateid = 'a'""")
     other = "00000000-0000-0000-0000-000000000007"
-    unlogged = "" if outbox.is_postgres else "SET STATEMENT sql_log_bin = 0 FOR "
     with outbox.engine.connect().execution_options(isolation_level="AUTOCOMMIT") as connection:
-        connection.exec_driver_sql(
-            f"{unlogged}UPDATE outbox SET id = '{other}' WHERE aggregateid = 'b'"
-        )
+        if not outbox.is_postgres:
+            connection.exec_driver_sql("SET SESSION sql_log_bin = 0")
+        connection.exec_driver_sql(f"UPDATE outbox SET id = '{other}' WHERE aggregateid = 'b'")
     ended = outbox.bridge.end_of_call("verify", "--json")
     assert (ended.code, ended.json["changed"], ended.json["missing"]) == (1, 1, 1)
     [missing] = ended.json["examples"]["missing"]

@@ -127,7 +127,7 @@ def test_emmett_publishes_neither_commands_nor_archived_events_again(stage, way)
     table = TABLES["emmett"]
     stage.sql(*table.ddl)
     stage.insert(table.name, table.event(1, True)[0])
-    stage.attach("emmett", way)
+    stage.attach("emmett", way, **table.journal)
     stage.insert(table.name, table.event(2, True)[0] | {"message_kind": "C"})
     stage.insert(table.name, table.event(3, True)[0])
     stage.sql("UPDATE emt_messages SET is_archived = true")
@@ -141,7 +141,8 @@ def test_emmett_publishes_neither_commands_nor_archived_events_again(stage, way)
 def test_emmett_keeps_equal_streams_of_two_tenants_apart(stage, way):
     table = TABLES["emmett"]
     stage.sql(*table.ddl, "CREATE TABLE emt_b PARTITION OF emt_messages FOR VALUES IN ('b')")
-    stage.attach("emmett", way, columns={"persistence_id": ["partition", "stream_id"]})
+    columns = {"persistence_id": ["partition", "stream_id"]}
+    stage.attach("emmett", way, columns=columns, **table.journal)
     for tenant in ("default", "b"):
         stage.insert(table.name, table.event(1, True)[0] | {"partition": tenant})
     stage.drain()

@@ -33,7 +33,7 @@ def _kinds(records):
 
 @each_way
 def test_emmett(stage, way):
-    records = _relay(stage, writers.emmett(), "emmett", way)
+    records = _relay(stage, writers.emmett(), "emmett", way, accept_risks=["moving-rows"])
     assert _kinds(records) == {("events", "order-1", "OrderPlaced")}
     ids = stage.sql(
         "SELECT message_id FROM emt_messages WHERE message_kind = 'E' ORDER BY stream_position"
