@@ -32,6 +32,7 @@ _SETTLE = (
     WHERE {IS_PRESENT} AND (fingerprint ISNULL OR fingerprint IN ({_INCOMPLETE}))""",
 )
 _UNSETTLED = "SELECT key FROM json_each(?) WHERE value NOT IN settled ORDER BY key"
+_IN_A_TOPIC = f"pid = ? AND (sequence_nr = ? OR event_id = ?) AND origin = {Origin.TOPIC:d}"
 _IS_OVERTAKEN = f"""
 topic = ? AND pid = ? AND sequence_nr >= ? AND origin IN ({Origin.TOPIC:d}, {Origin.SKIPPED:d})
 """
@@ -65,6 +66,7 @@ class UnpublishedFilter:
     Args:
         entry_of, match: those of the command's comparison. By default a record with a row's
             sequence number is its event.
+        may_duplicate: an event may be parked although one of its topics has it.
     """
 
     def __init__(
@@ -74,12 +76,15 @@ class UnpublishedFilter:
         ledger: ParkedLedger,
         entry_of: EntryMaker = _by_number_alone,
         match: Callable[[Index], None] = match_by_number,
+        *,
+        may_duplicate: bool = False,
     ) -> None:
         self._index = index
         self._names = names
         self._ledger = ledger
         self._entry_of = entry_of
         self._match = match
+        self._may_duplicate = may_duplicate
         self._has_begun = False
 
     def unsettled(self, rows: Sequence[JournalRow]) -> list[JournalRow]:
@@ -134,9 +139,16 @@ class UnpublishedFilter:
         row = row._replace(
             records=tuple(row.records[at] for at in kept),
             partitions=tuple(row.partitions[at] for at in kept),
+            is_partial=not self._may_duplicate and self._has_a_record(_source(row), lacking),
         )
         is_late = any(self._index.has("records", _IS_OVERTAKEN, *entry.event) for entry in lacking)
         return mark_late(row) if is_late else row
+
+    def _has_a_record(self, row: JournalRow, lacking: list[RowEntry]) -> bool:
+        entry = lacking[0]
+        if entry.topic != NO_TOPIC:
+            return len(lacking) < len(set(self._topics_of(row)))
+        return self._index.has("records", _IN_A_TOPIC, entry.pid, entry.sequence_nr, entry.event_id)
 
 
 def _source(row: EncodedRow[OutboundRecord]) -> JournalRow:

@@ -16,7 +16,7 @@ from tests.hostile.events import Event
 from tests.integration.administration import Administrator
 from tests.integration.conftest import StageFactory
 from tests.integration.proxy import kill_after_commits
-from tests.integration.stage import Stage, event_ids, rows
+from tests.integration.stage import TAG, Stage, event_ids, rows
 from tests.services import KafkaBroker
 
 _WAITING = 6
@@ -104,6 +104,27 @@ def test_an_oversize_event_parks_only_its_own_entity(
     assert _counts(narrow) == {}
     narrow.judge()
     assert _dlq(narrow, "replay", "--all") == "journal orders: nothing is parked\n"
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("accepts_duplicate", [False, True], ids=["corrected", "accepted"])
+def test_a_reanchor_parks_no_event_that_one_of_its_topics_has(
+    stage: Stage, administrator: Administrator, accepts_duplicate: bool
+) -> None:
+    stage.append(rows("l", 1, tags=(TAG, "audit"), padding=_LARGE))
+    _catch_up(stage)
+    administrator.delete_topic(stage.topic())
+    administrator.create_topic(stage.topic(), {"max.message.bytes": "2000"})
+    ended = stage.bridge.end_of_call("cursors", "reanchor", "--yes")
+    assert (ended.code, "one of its topics has it already" in ended.err) == (6, True), ended.err
+    assert _parked(stage) == {}
+    if accepts_duplicate:
+        _bridge(stage, "cursors", "reanchor", "--yes", "--if-unknown", "publish")
+        assert list(_parked(stage)) == ["l"]
+    else:
+        _fix(stage, administrator)
+        _bridge(stage, "cursors", "reanchor", "--yes")
+        stage.judge()
 
 
 def _show(stage: Stage, pid: str) -> list[str]:

@@ -289,6 +289,9 @@ class Accumulator[R]:
         return self._park(row._replace(problem=row.problem or problem), page, ordered=False)
 
     def _park(self, row: EncodedRow[R], page: PageRead[R], *, ordered: bool) -> BatchStep[R] | None:
+        if row.is_partial:
+            self.halt = self._in_some_topics(row)
+            return None
         if self._parking.blocking(row) is None and self._settings.on_poison == "stop":
             self.halt = self._unsendable(row.problem or "")
             return None
@@ -310,6 +313,16 @@ class Accumulator[R]:
             "correct the configuration, the topic's limits or, unless it is read from a log, the "
             "event in the journal; for parked entities, see `bridge dlq list`; "
             "nothing was skipped, everything before it is published",
+            code="event-unsendable",
+        )
+
+    def _in_some_topics(self, row: EncodedRow[R]) -> OperatorError:
+        waits = f"event {row.persistence_id!r}/{row.sequence_nr} has to wait for a parked one"
+        return OperatorError(
+            f"journal {self._settings.journal}: {row.problem or waits}; it is not parked, because "
+            "one of its topics has it already",
+            "correct the configuration, the topic's limits or the event, and run this again; or "
+            "add `--if-unknown publish`, which parks it, so that its release repeats it there",
             code="event-unsendable",
         )
 

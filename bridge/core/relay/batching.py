@@ -57,6 +57,7 @@ class EncodedRow[R](NamedTuple):
         problem: why the row cannot be sent; usually None.
         source: the original row, needed to build a dead letter.
         problem_code: becomes the `reason_code` of the parked entity.
+        is_partial: some of its topics have it already, so that a release would duplicate it.
     """
 
     persistence_id: str
@@ -68,6 +69,7 @@ class EncodedRow[R](NamedTuple):
     problem: str | None
     source: JournalRow | None = None
     problem_code: str | None = None
+    is_partial: bool = False
 
 
 @dataclass(frozen=True)

@@ -124,7 +124,9 @@ class CutOverPlan(ABC):
         self._used_topics = {topic for (topic, _), (_, end) in self._spans.items() if end}
         self._pending_topics: set[str] = set()
         self._index = Index()
-        self.row_filter = UnpublishedFilter(self._index, context.names, ledger)
+        self.row_filter = UnpublishedFilter(
+            self._index, context.names, ledger, may_duplicate=choices.if_unknown == "publish"
+        )
 
     def compare(self) -> None:
         """Read the records and the rows, and decide about each row.

@@ -151,7 +151,12 @@ class TopicDiff:
             self._compare(start)
             on_failure.pop_all()
         self.row_filter = UnpublishedFilter(
-            index, context.names, self.topics.ledger, entries.entry_of, self._match
+            index,
+            context.names,
+            self.topics.ledger,
+            entries.entry_of,
+            self._match,
+            may_duplicate=if_unknown == "publish",
         )
 
     def deletes_rows(self) -> bool:

@@ -225,3 +225,17 @@ def test_a_row_with_unreadable_tags_is_passed_on_to_be_parked() -> None:
     with _filter([]) as (row_filter, _):
         [kept] = row_filter.filter_rows(_encode([unreadable]))
     assert "no tags" in (kept.problem or "")
+    assert not kept.is_partial
+
+
+def test_a_row_is_partial_only_if_a_topic_has_its_event() -> None:
+    both = row("p", 1, tags=("a", "b"))
+    unreadable = UnreadableRow.of(both._replace(tags=()), "no tags", tags_known=False)
+    for event, is_partial in [
+        (both, True),
+        (unreadable, True),
+        (row("p", 2, tags=both.tags), False),
+    ]:
+        with _filter([row("p", 1, tags=("a",))]) as (row_filter, _):
+            [kept] = row_filter.filter_rows(_encode([event]))
+        assert kept.is_partial is is_partial
