@@ -272,6 +272,20 @@ def test_rows_moved_between_partitions_are_not_duplicated(
         stage.require_sound(written, rewritten=True)
 
 
+@pytest.mark.slow
+def test_a_row_that_its_time_moves_is_parked_and_not_duplicated(environment: Environment) -> None:
+    target = replace(ACTOR_TS_OUTBOX, foreign_tables=_PARTITIONED)
+    with foreign_stage(environment, target) as stage:
+        stage.attach()
+        stage.append(rows("moved", 1))
+        stage.catch_up()
+        assert stage.execute(_TO_THE_PAST) == 1
+        stage.bridge.end_of_run("relay", "--until-caught-up")
+        [parked] = stage.bridge.end_of_run("dlq", "list", "--json").json["orders"]["parked"]
+        assert "moved" in parked["persistence_id"]
+        assert event_ids(stage.records(TAG)) == [EventId("moved", 1)]
+
+
 def _move_to_and_fro(stage: ForeignStage, moves: _Moves) -> int:
     """Move all rows to the earlier partition and half of them back; return how many came back."""
     stage.execute(moves.away)
