@@ -46,6 +46,7 @@ RiskName = Literal[
     "due-times",
     "updated-payload",
     "changed-records",
+    "rewritten-rows",
 ]
 """The risks that bridge refuses, unless ``accept_risks`` names them."""
 

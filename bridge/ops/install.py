@@ -19,6 +19,7 @@ from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.poller_note import PollerNote, age_columns, mark_of
 from bridge.layouts import SentMark
 from bridge.migrations.receipts import KafkaProgress, migrate_receipts
+from bridge.reconcile.rewritten_rows import repair_risks
 from bridge.relay.process.outbox_purger import published_by_all
 from bridge.relay.risks import is_new, refuse_risks, risks_at_init
 
@@ -27,7 +28,8 @@ __all__ = ["install_journal", "migrate_clean_up", "replace_purged_start", "requi
 
 def require_no_risks(config: Config, name: str) -> None:
     """Raise `BridgeError` if the server or the table's rows rule out an installation."""
-    refuse_risks(name, [*risks_at_init(config, name), *table_risks(config, name)])
+    checks = (risks_at_init, table_risks, repair_risks)
+    refuse_risks(name, [risk for check in checks for risk in check(config, name)])
 
 
 def replace_purged_start(config: Config, name: str, installer: Installer) -> str | None:

@@ -7,6 +7,7 @@ import pytest
 from tests.integration import backups
 from tests.integration.cleaning import left_by_clean_up
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
+from tests.services.ports import reserve_port
 
 _REWRITE = "UPDATE outbox SET body = CONCAT(body, ' ')"
 _UNTIMED = {"timestamp": None}
@@ -148,12 +149,65 @@ def test_verify_gives_a_rewritten_row_a_receipt_only_on_proof(outbox, timed):
     assert left_by_clean_up(outbox) == ([] if timed else ["a"])
 
 
-@pytest.mark.slow
-def test_the_repair_of_a_trigger_names_the_way_around_rewritten_rows(outbox):
-    _publish(outbox, "a", log=False, columns={"headers": ["id"]})
-    outbox.sql(_REWRITE, f"DROP TRIGGER bridge_outbox_copy{' ON outbox' * outbox.is_postgres}")
-    outbox.add("b")
-    assert "`bridge uninstall --drop-events`" in outbox.bridge.end_of_run("init").err
+def _drop_trigger(outbox):
+    outbox.sql(f"DROP TRIGGER bridge_outbox_copy{' ON outbox' * outbox.is_postgres}")
+
+
+def _refused_repair(outbox):
+    ended = outbox.bridge.end_of_call("init")
+    assert (ended.code != 0, "`accept_risks: [rewritten-rows]`" in ended.err) == (True, True)
+    return ended.err
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("columns", [{"headers": ["id"]}, {}], ids=["by id", "by time"])
+def test_the_repair_of_a_trigger_publishes_no_rewritten_row_again(outbox, columns):
+    _publish(outbox, "a", log=False, columns=columns)
+    outbox.sql(_REWRITE)
+    _drop_trigger(outbox)
+    outbox.add("a", "b")
+    assert "may publish 1 published row again" in _refused_repair(outbox)
     outbox.bridge.call("uninstall", "--drop-events")
+    assert _reanchor(outbox, *([] if columns else ["--if-unknown", "skip"]))[0].code == 0
+    assert outbox.consumed() == outbox.written
+
+
+@pytest.mark.sampled
+def test_the_repair_of_a_copy_table_publishes_no_row_again(outbox):
+    _publish(outbox, "a", log=False)
+    schema = "SELECT table_schema FROM information_schema.tables WHERE table_name = 'bridge_outbox'"
+    outbox.sql(f"DROP TABLE {f'{outbox.sql(schema)[0][0]}.' * outbox.is_postgres}bridge_outbox")
+    assert "the copy table is gone" in _refused_repair(outbox)
+    outbox.bridge.call("uninstall", "--drop-events")
+    outbox.add("b")
+    assert _reanchor(outbox)[0].code == 0
+    assert outbox.consumed() == outbox.written
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("columns", [{}, _UNTIMED], ids=["timed", "untimed"])
+def test_rows_that_were_only_missed_are_no_risk(outbox, columns):
+    _publish(outbox, "a", "b", log=False, columns=columns)
+    outbox.sql("DELETE FROM outbox WHERE message_key = 'a'")
+    _drop_trigger(outbox)
+    outbox.add("a", "b")
+    assert _reanchor(outbox)[0].code == 0
+    assert outbox.consumed() == outbox.written
+
+
+@pytest.mark.slow
+def test_a_repair_that_cannot_read_the_topics_needs_consent(outbox, request):
+    _publish(outbox, "a", log=False)
+    _drop_trigger(outbox)
+    outbox.add("b")
+    port = reserve_port()
+    request.addfinalizer(port.release)
+    servers, outbox.servers = outbox.servers, f"127.0.0.1:{port.number}"
+    outbox.configure_for(log=False, columns={"sent": False})
+    assert "where it can read the topics" in _refused_repair(outbox)
+    outbox.configure_for(log=False, columns={"sent": False}, accept_risks=["rewritten-rows"])
+    outbox.bridge.call("init")
+    outbox.servers = servers
+    outbox.configure_for(log=False, columns={"sent": False})
     assert _reanchor(outbox)[0].code == 0
     assert outbox.consumed() == outbox.written

@@ -134,6 +134,10 @@ class Installer(Protocol):
         """Forget the gap, now that no cursor precedes it."""
         return
 
+    def copies_missed_rows(self) -> bool:
+        """Return whether `install` would repair a trigger, and number the rows that it lacks."""
+        return False
+
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
         """Count the rows that bypassed the installed trigger, up to `limit`; 0 without one."""
         return 0

@@ -17,7 +17,6 @@ from bridge.layouts import Layout
 from bridge.logs import get_logger
 
 __all__ = [
-    "IF_REWRITTEN",
     "SAMPLED_ENTITIES",
     "cascading_clean_up",
     "compacted",
@@ -32,15 +31,6 @@ __all__ = [
 
 SAMPLED_ENTITIES = 100
 """Entities that are sampled for a missing first event."""
-
-IF_REWRITTEN = (
-    "A published row whose payload was changed since looks like a missed one, and is published "
-    "again. With `start: beginning` you can prevent that: keep the relays stopped, stop the "
-    "writers, and run `bridge uninstall --drop-events`, `bridge init` and `bridge cursors "
-    "reanchor`. That gives up the unpublished events whose rows are deleted, so if your "
-    "application deletes rows, accept the duplicates instead"
-)
-"""Ends the hint of an `init` that copies the rows which the trigger has no digest of."""
 
 _HINT = "delete only published events: `bridge status` shows how far the relay is"
 _log = get_logger("bridge.journals")

@@ -4,7 +4,7 @@
 {{- include "journal-bridge.requireJournals" (list . "init.journals.%s" (keys $settings)) }}
 {{- $metadata := include "journal-bridge.metadata" (list . (include "journal-bridge.objectName" (list . "init"))) }}
 {{- $config := deepCopy .Values.config }}
-{{- /* The KafkaUser's Secret does not exist before the install, and init does not connect to Kafka. */}}
+{{- /* The KafkaUser's Secret does not exist before the install, and a first init does not connect to Kafka. */}}
 {{- if .Values.kafkaUser.enabled }}
 {{- $_ := set $config "kafka" (pick ($config.kafka | default dict) "bootstrap_servers") }}
 {{- end }}

@@ -34,7 +34,7 @@ from bridge.journals.ports.findings import (
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry
-from bridge.journals.shared.messages import IF_REWRITTEN, holds_events, missed_rows, warn_of_risks
+from bridge.journals.shared.messages import holds_events, missed_rows, warn_of_risks
 from bridge.journals.shared.restores.witness import new_token
 
 __all__ = ["MysqlInstaller"]
@@ -114,6 +114,12 @@ class MysqlInstaller(Installer):
             params = {"table": self._table.table, "uses_triggers": bool(self._table.triggers)}
             return [name for (name,) in session.rows(load("catalog", "objects"), params)]
 
+    def copies_missed_rows(self) -> bool:
+        with self._connection() as (session, ddl):
+            refuse(preconditions(session, self._table))
+            change = TriggerChange(session, self._table, ddl)
+            return change.cause is not None and not change.leaves_rows
+
     def bypassed(self, limit: int) -> int:
         """Count rows without a copy whose time is later than any that existed at installation.
 
@@ -145,8 +151,6 @@ class MysqlInstaller(Installer):
         steps = change.steps(self._start, self._migrate)
         if change.cause is not None:
             hint = "run `bridge cursors reanchor` if a relay asks"
-            if self._table.is_unnumbered and not change.leaves_rows:
-                hint += f". {IF_REWRITTEN}"
             warn_of_risks([missed_rows(self._table.table, hint)])
         if change.leaves_rows:
             what = (

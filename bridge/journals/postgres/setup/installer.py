@@ -70,6 +70,10 @@ class PostgresInstaller(Installer):
         with self._connection() as conn:
             return catalog.objects(conn, self._table, self._table.own_schema_name)
 
+    def copies_missed_rows(self) -> bool:
+        with self._connection() as conn:
+            return install.copies_missed_rows(conn, self._table)
+
     def bypassed(self, limit: int) -> int:
         with self._connection() as conn:
             return bypassed_rows(conn, self._table, limit)

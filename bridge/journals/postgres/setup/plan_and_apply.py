@@ -41,12 +41,12 @@ from bridge.journals.postgres.setup.trials import check_relay_role, check_trigge
 from bridge.journals.postgres.setup.trigger_check import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
 from bridge.journals.shared.lock_retry import LockRetry
-from bridge.journals.shared.messages import IF_REWRITTEN, holds_events, missed_rows, warn_of_risks
+from bridge.journals.shared.messages import holds_events, missed_rows, warn_of_risks
 from bridge.journals.trigger.interruptions import repair_record
 from bridge.layouts import FixedTags, reference
 from bridge.logs import get_logger
 
-__all__ = ["install", "plan_for", "require_distinct_events", "uninstall"]
+__all__ = ["copies_missed_rows", "install", "plan_for", "require_distinct_events", "uninstall"]
 
 _HOLDS_ROWS = "BRG01"
 _RETRY = LockRetry()
@@ -141,6 +141,16 @@ def uninstall(
     require_alone(conn, table)
     step = ddl.removal(table, relay_role, drop_events, relay)
     _execute(conn, table, [step], retry)
+
+
+def copies_missed_rows(conn: Connection, table: JournalTable) -> bool:
+    """Return whether `install` would copy the rows of an outbox table that the trigger lacks."""
+    table = placed(conn, table)
+    journal = catalog.relation(conn, table.schema, table.table)
+    if journal is None or table.layout.identity is None:
+        return False
+    refuse(table_preconditions(conn, table))
+    return _damage(conn, table, catalog.members(conn, journal.oid)) >= Damage.MISSED
 
 
 def require_distinct_events(conn: Connection, table: JournalTable) -> None:
@@ -265,7 +275,6 @@ def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
         hint = "those that the table still holds are copied now"
         if not (table.layout.id or table.layout.timestamp):
             hint += ", and so are rows from before `start: now` that were updated since"
-        hint += f". {IF_REWRITTEN}"
     else:
         hint = "without `columns.event_id` they cannot be found: write them again"
     yield missed_rows(table.display_name, hint)
