@@ -10,7 +10,7 @@ import psycopg
 import pytest
 
 from bridge.drivers import failures
-from bridge.errors import UnavailableError
+from bridge.errors import SetupError, UnavailableError
 from bridge.journals.generic.session import GenericSession
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.wal.stream.connection import WalStream
@@ -141,6 +141,16 @@ def test_a_handshake_has_a_timeout(probe, silent_server, monkeypatch):
     monkeypatch.setattr(failures, "CONNECT_TIMEOUT_S", 2)
     port = silent_server.getsockname()[1]
     assert outcome(probe, f"postgres://relay@127.0.0.1:{port}/shop") == OUTAGE
+
+
+def test_a_missing_table_is_named_without_the_statement(postgres):
+    with (
+        closing(connect(postgres.url(), "test")) as conn,
+        pytest.raises(SetupError) as raised,
+        database_errors("reading"),
+    ):
+        conn.execute("SELECT key FROM absent")
+    assert raised.value.what == 'PostgreSQL: reading: relation "absent" does not exist'
 
 
 def test_a_statement_has_a_timeout(postgres, monkeypatch):

@@ -1,5 +1,6 @@
 """Connect to PostgreSQL, and translate psycopg's errors."""
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
@@ -24,6 +25,9 @@ MAX_QUOTED = 1_000
 """Characters of a server's error that are shown."""
 
 _SETUP_TIMEOUT_S = 30
+
+_PLACE_IN_STATEMENT = re.compile(r"\nLINE \d+: .*\n *\^")
+"""The statement is bridge's, so the place of a missing table or column tells the user nothing."""
 
 
 def connect(
@@ -145,7 +149,9 @@ def _error(error: psycopg.Error, doing: str, *, reached: bool) -> BridgeError:
     match error:
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedColumn():
             return SetupError(
-                what, "run `bridge init`, or correct schema, table and layout", code="journal-unfit"
+                _PLACE_IN_STATEMENT.sub("", what),
+                "run `bridge init`, or correct schema, table and layout",
+                code="journal-unfit",
             )
         case psycopg.InternalError():
             return outage(what)
