@@ -152,7 +152,7 @@ def clean_up_table(comparisons: Sequence[Comparison]) -> str:
         [title, *(ratio_with_range(own[n], plain[n]) if n in own else "" for n in _CLEAN_UP_RATIOS)]
         for title, own, plain in pairs
     )
-    others = ([title, *_backlog_cells(own)] for title, own, _ in pairs)
+    others = ([title, *cells] for title, own, _ in pairs if any(cells := _backlog_cells(own)))
     headings = [
         "after a backlog",
         "deleting, to the rate of publishing",
