@@ -317,12 +317,15 @@ class Accumulator[R]:
         )
 
     def _in_some_topics(self, row: EncodedRow[R]) -> OperatorError:
-        waits = f"event {row.persistence_id!r}/{row.sequence_nr} has to wait for a parked one"
+        what = f"event {row.persistence_id!r}/{row.sequence_nr} has to wait for a parked one"
+        hint = "add `--if-unknown publish`, which parks it, so that its release repeats it there"
+        if row.problem and self._parking.blocking(row) is None:
+            what = row.problem
+            hint = f"correct the configuration, the topic's limits or the event, or {hint}"
         return OperatorError(
-            f"journal {self._settings.journal}: {row.problem or waits}; it is not parked, because "
-            "one of its topics has it already",
-            "correct the configuration, the topic's limits or the event, and run this again; or "
-            "add `--if-unknown publish`, which parks it, so that its release repeats it there",
+            f"journal {self._settings.journal}: {what}; it is not parked, because one of its "
+            "topics has it already",
+            hint,
             code="event-unsendable",
         )
 

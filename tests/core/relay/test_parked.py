@@ -359,3 +359,13 @@ def test_a_release_that_was_not_committed_is_performed_again() -> None:
     play.found = [_found(row(4), row(5))]
     play.run()
     assert harness.sent == ["e/4", "e/5"]
+
+
+def test_an_event_that_a_topic_has_is_not_parked_and_the_hint_fits_the_cause() -> None:
+    for problem, parked in [(_POISON, []), (None, [_parked((4, 5))])]:
+        harness = _harness().start(committed(5), parked=parked)
+        harness.read(page(row(6, problem=problem)._replace(is_partial=True)))
+        error = harness.stopped().error
+        assert isinstance(error, OperatorError)
+        assert (harness.sent, "--if-unknown publish" in error.hint) == ([], True)
+        assert error.hint.startswith("correct" if problem else "add")
