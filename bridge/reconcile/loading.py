@@ -103,6 +103,22 @@ class IndexLoader:
             event_id = dict(with_user_headers(row).metadata).get(self._id_name)
         return event_id_fields(event_id)
 
+    def add_rows(self, rows: Iterable[JournalRow], *, with_times: bool = True) -> None:
+        """Add rows that are compared whatever their topics, by content and event id."""
+        has_times = with_times and self._context.journal.effective_layout.timestamp is not None
+        entries = (
+            (
+                NO_TOPIC,
+                persistence_id_bytes(row.persistence_id),
+                row.sequence_nr,
+                *self.content_of(row, row.timestamp_ms if has_times else None),
+                *self.event_id_of(row),
+            )
+            for row in rows
+        )
+        columns = f"topic, pid, sequence_nr, {CONTENT_COLUMNS}, {ID_COLUMNS}"
+        self._index.add("rows", columns, entries)
+
     def add_topics(
         self,
         spans: OffsetRanges,

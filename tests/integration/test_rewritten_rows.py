@@ -168,7 +168,33 @@ def test_the_repair_of_a_trigger_publishes_no_rewritten_row_again(outbox, column
     outbox.add("a", "b")
     assert "may publish 1 published row again" in _refused_repair(outbox)
     outbox.bridge.call("uninstall", "--drop-events")
-    assert _reanchor(outbox, *([] if columns else ["--if-unknown", "skip"]))[0].code == 0
+    ended, _ = _reanchor(outbox)
+    if not columns:
+        assert (ended.code, "--if-unknown skip" in ended.err) == (6, True)
+        ended, _ = _reanchor(outbox, "--if-unknown", "skip")
+    assert (ended.code, outbox.consumed()) == (0, outbox.written)
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("columns", [{}, _UNTIMED], ids=["timed", "untimed"])
+@pytest.mark.parametrize("start", ["beginning", "now"])
+def test_the_repair_of_a_trigger_copies_no_unpublished_row_again(outbox, columns, start):
+    outbox.configure_for(log=False, columns={"sent": False, **columns}, start=start)
+    outbox.bridge.call("init")
+    outbox.bridge.call("relay", "--until-caught-up")
+    outbox.add("a")
+    outbox.bridge.call("relay", "--until-caught-up")
+    outbox.sql("DELETE FROM outbox")
+    outbox.add("b")
+    outbox.sql(_REWRITE)
+    _drop_trigger(outbox)
+    outbox.add("c")
+    refusal = _refused_repair(outbox)
+    assert "may publish 1 changed row twice" in refusal
+    assert ("Set `start: beginning`" in refusal) is (start == "now")
+    outbox.configure_for(log=False, columns={"sent": False, **columns})
+    outbox.bridge.call("uninstall", "--drop-events")
+    assert _reanchor(outbox)[0].code == 0
     assert outbox.consumed() == outbox.written
 
 
@@ -189,6 +215,8 @@ def test_the_repair_of_a_copy_table_publishes_no_row_again(outbox):
 def test_rows_that_were_only_missed_are_no_risk(outbox, columns):
     _publish(outbox, "a", "b", log=False, columns=columns)
     outbox.sql("DELETE FROM outbox WHERE message_key = 'a'")
+    outbox.add("b", "c")
+    outbox.sql("DELETE FROM outbox WHERE message_key = 'c'")
     _drop_trigger(outbox)
     outbox.add("a", "b")
     assert _reanchor(outbox)[0].code == 0

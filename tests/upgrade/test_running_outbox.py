@@ -66,3 +66,20 @@ def test_writers_go_on_and_each_event_arrives_once(
         outbox.drain()
         keys = "bridge_public_outbox.bridge_purged" if outbox.is_postgres else "bridge_keys"
         assert outbox.sql(f"SELECT count(*) FROM {keys}")[0][0] == 1
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("released", ["1.1.0", "1.0.0", "0.4.0"], indirect=True)
+@pytest.mark.parametrize("product", ["postgresql", "mariadb"])
+def test_the_upgrade_repairs_a_lost_trigger(request, released, product, tmp_path, kafka, app):
+    outbox = PolledOutbox(tmp_path, url_of(request, product), kafka.bootstrap_servers, app)
+    outbox.configure_for(log=False, columns={"sent": False})
+    run_released(released, outbox.bridge, "init")
+    outbox.add("a")
+    run_released(released, outbox.bridge, "relay", "--until-caught-up")
+    outbox.add("a")
+    outbox.sql(f"DROP TRIGGER bridge_outbox_copy{' ON outbox' * outbox.is_postgres}")
+    outbox.add("a")
+    outbox.bridge.call("init")
+    outbox.bridge.call("cursors", "reanchor", "--yes")
+    assert outbox.consumed() == outbox.written

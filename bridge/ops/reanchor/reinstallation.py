@@ -9,13 +9,12 @@ from bridge.admin.context import JournalContext
 from bridge.admin.start_point import StartPoint
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
-from bridge.core.model.rows import persistence_id_bytes
 from bridge.journals.registry import open_outbox_state, renumbering_of, trigger_numbers_events
 from bridge.journals.trigger.renumbering import Renumbering
 from bridge.ops.reanchor.topic_state import TopicState
-from bridge.reconcile.index import NO_TOPIC, Index, Pairing
+from bridge.reconcile.index import Index, Pairing
 from bridge.reconcile.journal_rows import id_column, rows_from
-from bridge.reconcile.loading import CONTENT_COLUMNS, ID_COLUMNS, IndexLoader
+from bridge.reconcile.loading import IndexLoader
 from bridge.reconcile.matchers.earlier import match_with_earlier
 
 __all__ = ["TriggerHistory", "trigger_history"]
@@ -78,7 +77,10 @@ def trigger_history(
             [(highest,)] = index.select("SELECT coalesce(max(sequence_nr), 0) FROM records")
             if highest or may_have_run:
                 with start.refusing_unproven():
-                    _add_rows(context, index, loader, start.cursor, by_payload=by_payload)
+                    rows = (row for row, _ in rows_from(context, start.cursor))
+                    loader.add_rows(rows, with_times=not by_payload)
+                if by_payload:
+                    index.execute("UPDATE rows SET event_type = NULL")
                 match_with_earlier(index, by_payload=by_payload)
                 # The time in microseconds also exceeds the numbers of records that have expired.
                 offset = max(highest, time.time_ns() // 1_000)
@@ -100,22 +102,3 @@ def _is_unread(context: JournalContext, cursors: Sequence[Cursor]) -> bool:
         # A first start registers before it checks the topics, and may then have been refused.
         is_first = not cursors and trigger_numbers_events(context.config, context.name)
         return is_first and not state.has_had_cursor()
-
-
-def _add_rows(
-    context: JournalContext, index: Index, loader: IndexLoader, start: Cursor, *, by_payload: bool
-) -> None:
-    has_times = context.journal.effective_layout.timestamp is not None and not by_payload
-    entries = (
-        (
-            NO_TOPIC,
-            persistence_id_bytes(row.persistence_id),
-            row.sequence_nr,
-            *loader.content_of(row, row.timestamp_ms if has_times else None),
-            *loader.event_id_of(row),
-        )
-        for row, _ in rows_from(context, start)
-    )
-    index.add("rows", f"topic, pid, sequence_nr, {CONTENT_COLUMNS}, {ID_COLUMNS}", entries)
-    if by_payload:
-        index.execute("UPDATE rows SET event_type = NULL")
