@@ -1,8 +1,10 @@
 """`wait_for` and `wait_for_sync` work from any thread, and after a fork."""
 
 import asyncio
+import sqlite3
 import subprocess
 import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -243,3 +245,34 @@ def test_a_forked_process_waits_and_both_exit_quietly(url):
     root = Path(__file__).parents[2]
     done = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+
+
+def test_a_wait_that_ends_while_sqlite_connects_leaves_no_connection(tmp_path, monkeypatch):
+    projection = projection_of(SqlStore(f"sqlite:///{tmp_path / 'model.db'}"))
+    connect, connections = sqlite3.connect, []
+
+    async def play():
+        loop, cancelled = asyncio.get_running_loop(), threading.Event()
+
+        def connect_slowly(*arguments, **options):
+            connections.append(connect(*arguments, **options))
+            asyncio.run_coroutine_threadsafe(cancel(), loop)
+            assert cancelled.wait(60)
+            return connections[-1]
+
+        async def cancel():
+            wait.cancel()
+            for _ in range(10):  # until the cancellation has reached the poll
+                await asyncio.sleep(0)
+            cancelled.set()
+
+        async with opened(projection.store):
+            monkeypatch.setattr(sqlite3, "connect", connect_slowly)
+            wait = asyncio.create_task(projection.wait_for("anna", 1, timeout=60))
+            with pytest.raises(asyncio.CancelledError):
+                await wait
+
+    asyncio.run(play())
+    [connection] = connections
+    with pytest.raises(sqlite3.ProgrammingError, match="closed database"):
+        connection.execute("SELECT 1")

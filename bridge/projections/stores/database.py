@@ -24,7 +24,7 @@ from bridge.projections.stores.dialects.base import SessionSettings, StoreDialec
 from bridge.projections.stores.dialects.mysql import MysqlStoreDialect
 from bridge.projections.stores.dialects.postgres import PostgresStoreDialect
 from bridge.projections.stores.dialects.sqlite import SqliteStoreDialect
-from bridge.projections.stores.engines import new_engine, with_empty_pool
+from bridge.projections.stores.engines import new_engine, open_connection, with_empty_pool
 from bridge.projections.stores.errors import (
     is_protocol_error,
     translate_commit_errors,
@@ -325,7 +325,7 @@ class ReadModelDatabase:
         failure: BaseException | None = None
         try:
             async with self._only_connection, AsyncExitStack() as stack:
-                connection = await stack.enter_async_context(self._engine.connect())
+                connection = stack.push_async_exit(await open_connection(self._engine))
                 if level is not None:
                     await self.dialect.isolate(connection, level)
                 await stack.enter_async_context(connection.begin())

@@ -1,17 +1,19 @@
-"""Turn the `database` argument of a `SqlStore` into an asyncio engine."""
+"""Turn the `database` argument of a `SqlStore` into an asyncio engine, and connect to it."""
 
+import asyncio
+from contextlib import suppress
 from copy import copy
 from typing import Any, Final, cast
 
 from sqlalchemy import URL, Engine
 from sqlalchemy.exc import ArgumentError, InvalidRequestError
-from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
+from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_engine
 
 from bridge.drivers.engines import limit_waits, require_extra
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import ConfigError, SetupError
 
-__all__ = ["engine_or_url", "new_engine", "with_empty_pool"]
+__all__ = ["engine_or_url", "new_engine", "open_connection", "with_empty_pool"]
 
 _ASYNC_DRIVERS: Final = {
     **dict.fromkeys(("postgresql", "postgresql+psycopg2"), "postgresql+psycopg"),
@@ -23,6 +25,8 @@ _ASYNC_DRIVERS: Final = {
     },
 }
 _SQLITE_BUSY_S: Final = 30
+_SQLITE_OPEN_S: Final = 1
+"""A cancellation waits so long for a connection; a full pool may take much longer."""
 _MYSQL_RECYCLE_S: Final = 3_600
 """MySQL closes a connection that has been idle for 8 hours."""
 
@@ -70,6 +74,20 @@ def new_engine(url: URL) -> AsyncEngine:
 def with_empty_pool(engine: AsyncEngine) -> AsyncEngine:
     """Return an engine with the same arguments and listeners, which shares no connection."""
     return AsyncEngine(_copy(engine.sync_engine))
+
+
+async def open_connection(engine: AsyncEngine) -> AsyncConnection:
+    """Return a connection. A cancellation awaits SQLite's and closes it, or it would leak."""
+    if engine.dialect.name != "sqlite":
+        return await engine.connect()
+    opening = asyncio.create_task(engine.connect().start())
+    try:
+        await asyncio.wait({opening})
+    except asyncio.CancelledError:
+        with suppress(Exception):
+            await (await asyncio.wait_for(opening, _SQLITE_OPEN_S)).close()
+        raise
+    return opening.result()
 
 
 def _copy(engine: Engine) -> Engine:

@@ -34,6 +34,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection, create_async_engine
 from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
 from bridge.projections.stores.base import BatchLocks, BusyError, ClaimLostError, FormerOwnerError
 from bridge.projections.stores.database import ReadModelDatabase
+from bridge.projections.stores.engines import open_connection
 from bridge.projections.stores.errors import translate_errors
 from bridge.projections.stores.sql_control import RESET_WAIT_S
 from bridge.projections.stores.tables import matching
@@ -215,7 +216,7 @@ class _FileLocks(BatchLocks):
         engine = create_async_engine(url, poolclass=NullPool, connect_args={"timeout": _WAIT_S})
         async with AsyncExitStack() as held:
             with translate_errors(doing):
-                connection = await held.enter_async_context(engine.connect())
+                connection = held.push_async_exit(await open_connection(engine))
                 for statement in statements:
                     await connection.exec_driver_sql(statement)
             yield
