@@ -9,13 +9,15 @@ from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from threading import Barrier
+from types import SimpleNamespace
 
 import pytest
 
-from bridge.config import load_config
+from bridge.config import Config, load_config
 from bridge.core.relay.settings import RelaySettings
 from bridge.drivers import failures
 from bridge.journals.generic.session import GenericSession
+from bridge.kafka.consume.membership import GroupInspector
 from bridge.relay import factory, shard_factory
 from bridge.relay.process.gate import RelayGate
 from bridge.relay.process.instance import InstanceSettings
@@ -208,3 +210,16 @@ def test_a_deadlock_through_sqlalchemy_is_no_outage_on_postgresql(database_url):
 
 def test_a_deadlock_through_sqlalchemy_is_no_outage_on_mysql(mysql_url):
     assert _errors_of_crossed_updates(mysql_url.partition("?")[0]) == [failures.DeadlockError]
+
+
+@pytest.mark.parametrize(("owners", "is_alone"), [([], True), (["other"], False)])
+def test_a_relay_awaits_the_rebalance_to_learn_whether_it_is_the_last(
+    monkeypatch, owners, is_alone
+):
+    answers = iter([None, None, [SimpleNamespace(owner=owner) for owner in owners]])
+    monkeypatch.setattr(GroupInspector, "members", lambda _: next(answers))
+    journals = {"orders": {"url": "sqlite:///journal.db", "layout": "bridge"}}
+    config = Config.model_validate(
+        {"app": "shop", "kafka": {"bootstrap_servers": "localhost:1"}, "journals": journals}
+    )
+    assert RelayGate(lambda: config, "orders", lambda: None).is_alone() is is_alone

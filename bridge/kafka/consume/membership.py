@@ -143,7 +143,15 @@ class GroupInspector:
         return sum(max(0, tp.offset) for tp in found.topic_partitions)
 
     def holds(self, owner: str, shard: int) -> bool:
-        """Return whether the shard is assigned to `owner`, waiting for a rebalance to finish.
+        """Return whether the shard is assigned to `owner`; see `settled_members`."""
+        members = self.settled_members()
+        held = any(member.owner == owner and shard in member.shards for member in members)
+        if not held:  # a former coordinator may have responded
+            self._admin = None
+        return held
+
+    def settled_members(self) -> Sequence[GroupMember]:
+        """Return all members, waiting for a rebalance to finish.
 
         Raises:
             UnavailableError: the rebalance does not finish, or the brokers cannot be queried.
@@ -151,10 +159,7 @@ class GroupInspector:
         deadline = Deadline(_SETTLE_S)
         for _ in attempts(deadline, _SETTLE_PAUSE):
             if (members := self.members()) is not None:
-                held = any(member.owner == owner and shard in member.shards for member in members)
-                if not held:  # a former coordinator may have responded
-                    self._admin = None
-                return held
+                return members
         raise outage(
             f"group {self.name} has been rebalancing for {deadline.elapsed_s:.0f} s",
             "check whether its members keep restarting",

@@ -244,7 +244,8 @@ class RelayGate(PauseGate):
     def is_alone(self) -> bool:
         """Return whether no other relay is in the group; True if that is unknown."""
         try:
-            members = self._kept_clients()[1].members() or ()
+            # By leaving, this relay has just made the others rebalance.
+            members = self._kept_clients()[1].settled_members()
         except BridgeError:
             return True
         return all(member.owner == self._owner for member in members)
