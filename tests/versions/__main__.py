@@ -67,10 +67,13 @@ _SETS = {
 }
 
 
-def _requirements(*, lowest):
+def _requirements(versions):
     project = tomllib.loads((_ROOT / "pyproject.toml").read_text())["project"]
-    extras = [one for extra in project["optional-dependencies"].values() for one in extra]
-    return [one.replace(">=", "==") if lowest else one for one in project["dependencies"] + extras]
+    extras = project["optional-dependencies"]
+    if versions.python == "3.15":
+        del extras["cassandra"]  # its driver has no wheels for that
+    wanted = project["dependencies"] + [one for extra in extras.values() for one in extra]
+    return [one.replace(">=", "==") for one in wanted] if versions.lowest_libraries else wanted
 
 
 def _install(name, versions):
@@ -81,8 +84,7 @@ def _install(name, versions):
         base = CondaPackage("python", versions.python).program("python")
         subprocess.run([base, "-m", "venv", folder], check=True)
     pip = [python, "-m", "pip", "install", "-q", "--disable-pip-version-check", "--upgrade"]
-    wanted = _requirements(lowest=versions.lowest_libraries)
-    subprocess.run([*pip, "-e", _ROOT, *wanted, *_TOOLS], check=True)
+    subprocess.run([*pip, "-e", _ROOT, *_requirements(versions), *_TOOLS], check=True)
     return python
 
 
