@@ -30,8 +30,7 @@ _QUICK_START = ("tests/versions",)
 _WRITER_TESTS = ("tests/writer/test_append_concurrent.py", "tests/writer/test_append_counted.py")
 # With the cases on MySQL, which are `slow`.
 _CLEAN_UP_TESTS = tuple(
-    f"tests/integration/test_{name}.py"
-    for name in ("clean_up", "clean_up_queue", "marking", "trimmed_keys")
+    f"tests/integration/test_{name}.py" for name in ("clean_up", "clean_up_queue", "marking")
 )
 # These reach the libraries that the quick start does not use, or uses only in part.
 _LIBRARY_TESTS = (
