@@ -3,6 +3,7 @@
 from contextlib import closing
 
 from bridge.config import load_config
+from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.registry import open_outbox_table
 from bridge.kafka.client.brokers import brokers_of
 from bridge.relay.clean_up_proof import ProofReader
@@ -57,10 +58,10 @@ def release_read_log(stage, move_cursors=None):
     if stage.is_postgres:
         progress = published_by_all(config, "orders", brokers_of(config))
         stage.sql(
-            "SELECT pg_replication_slot_advance(slot_name, '0/0'::pg_lsn + :lsn) "
+            "SELECT pg_replication_slot_advance(slot_name, CAST(:lsn AS pg_lsn)) "
             "FROM pg_replication_slots WHERE database = current_database() AND NOT temporary "
-            "AND confirmed_flush_lsn < '0/0'::pg_lsn + :lsn",
-            lsn=progress.cursor.position.lsn,
+            "AND confirmed_flush_lsn < CAST(:lsn AS pg_lsn)",
+            lsn=lsn_text(progress.cursor.position.lsn),
         )
         return
     stage.sql("FLUSH BINARY LOGS")
