@@ -252,16 +252,23 @@ def test_lost_cursors_are_no_first_start(on_postgres):
     assert outbox.verified() == {"foreign": 8, "compared": 16}
 
 
-@pytest.mark.parametrize("has_cursors", [True, False])
-def test_re_anchoring_reads_no_topic_of_another_application(
-    on_postgres, app, monkeypatch, has_cursors
-):
-    outbox, read = on_postgres, set()
+def _note_read_topics(monkeypatch):
+    """Return a set that gets the topics which comparisons read from now on."""
+    read = set()
 
     def read_messages(settings, spans, progress, real=audited_topics.read_messages):
         read.update(topic for topic, _ in spans)
         return real(settings, spans, progress)
 
+    monkeypatch.setattr(audited_topics, "read_messages", read_messages)
+    return read
+
+
+@pytest.mark.parametrize("has_cursors", [True, False])
+def test_re_anchoring_reads_no_topic_of_another_application(
+    on_postgres, app, monkeypatch, has_cursors
+):
+    outbox = on_postgres
     producer = outbox.producer()
     producer.produce(_created(outbox.servers, f"{app}.another"), "{}")
     assert producer.flush(30) == 0
@@ -272,13 +279,15 @@ def test_re_anchoring_reads_no_topic_of_another_application(
     if not has_cursors:
         _delete_cursors(outbox)
     outbox.add(*_KEYS)
-    monkeypatch.setattr(audited_topics, "read_messages", read_messages)
+    read = _note_read_topics(monkeypatch)
     outbox.bridge.call("cursors", "reanchor", "--yes")
     assert read - {f"{app}--orders--dlq"} == {outbox.topic}
     assert outbox.consumed() == outbox.written
 
 
-def test_before_the_first_start_verify_reads_no_topic_of_another_application(on_postgres, app):
+def test_before_the_first_start_verify_reads_no_topic_of_another_application(
+    on_postgres, app, monkeypatch
+):
     outbox = on_postgres
     producer = outbox.producer()
     producer.produce(_created(outbox.servers, f"{app}.another"), "{}")
@@ -287,7 +296,9 @@ def test_before_the_first_start_verify_reads_no_topic_of_another_application(on_
     outbox.add(*_KEYS)
     outbox.configure_for(log=True)
     outbox.bridge.call("init")
+    read = _note_read_topics(monkeypatch)
     assert outbox.bridge.verify()["records"] == len(_KEYS)
+    assert read - {f"{app}--orders--dlq"} == {outbox.topic}
 
 
 def test_a_projection_skips_the_pollers_records_only_if_its_start_says_so(on_postgres):

@@ -156,7 +156,8 @@ def compare(
     @cache
     def add_later() -> None:
         """Add the records above the captured high watermarks."""
-        spans = context.whole_topics({*captured.partitions, *journal_topics(context)})
+        known = captured.partitions.keys()
+        spans = context.whole_topics({*known, *journal_topics(context, known)})
         loader.add_topics(captured.above(spans), captured.cut_over, Origin.LATER)
 
     with Index() as index:
