@@ -17,6 +17,7 @@ from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.client.stale_metadata import retry_on_stale_metadata
 from bridge.kafka.consume.ranges import LogRecord, OffsetRanges, RangeReader, SilenceLimit
 
 __all__ = ["TopicSurvey"]
@@ -165,9 +166,11 @@ class TopicSurvey:
     def _offset_ranges(self, names: Sequence[str]) -> OffsetRanges:
         """Leave out a topic that was deleted meanwhile: it must not hide the others."""
         partitions = [(name, number) for name in names for number in range(self.partitions[name])]
+        offsets = KafkaOffsets(self._settings)
+        # While a topic is being created or deleted, a broker responds that it is not the leader.
         with kafka_errors("listing partition offsets"):
-            found = KafkaOffsets(self._settings).at_once(
-                partitions, OffsetKind.BEGIN, OffsetKind.END
+            found = retry_on_stale_metadata(
+                lambda: offsets.at_once(partitions, OffsetKind.BEGIN, OffsetKind.END)
             )
         return {at: (start.offset, end.offset) for at, (start, end) in found.items()}
 
