@@ -8,7 +8,6 @@ from confluent_kafka import KafkaError, KafkaException, Message
 
 from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback, no_progress
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.errors import UnavailableError
 from bridge.journals.shared.verify.digests import RecordContent, record_content
@@ -212,7 +211,7 @@ def journal_topics(context: JournalContext, named: Collection[str] | None = None
     if not names.is_known_by_use_alone:
         return found
     cursors = [stored.cursor for stored in context.cursors()]
-    if named is None and not are_topics_known(context.config, cursors):
+    if named is None and not are_topics_known(cursors):
         return found
     used = {topic.name for cursor in cursors for topic in cursor.topics}.union(named or ())
     return [name for name in found if name in used]
@@ -227,6 +226,7 @@ def tag_topics(
     return found, context.offset_ranges(partitions)
 
 
-def are_topics_known(config: Config, cursors: Sequence[Cursor]) -> bool:
+def are_topics_known(cursors: Sequence[Cursor]) -> bool:
     """Return whether the cursors list every topic in use. Those that replace lost ones do not."""
-    return len(cursors) == config.relay.shards and not any(cursor.resharding for cursor in cursors)
+    is_complete = {cursor.shards for cursor in cursors} == {len(cursors)}
+    return is_complete and not any(cursor.resharding for cursor in cursors)

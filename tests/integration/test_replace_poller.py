@@ -252,6 +252,12 @@ def test_lost_cursors_are_no_first_start(on_postgres):
     assert outbox.verified() == {"foreign": 8, "compared": 16}
 
 
+def _write_to_another_topic(outbox):
+    producer = outbox.producer()
+    producer.produce(_created(outbox.servers, f"{outbox.app}.another"), "{}")
+    assert producer.flush(30) == 0
+
+
 def _note_read_topics(monkeypatch):
     """Return a set that gets the topics which comparisons read from now on."""
     read = set()
@@ -269,9 +275,7 @@ def test_re_anchoring_reads_no_topic_of_another_application(
     on_postgres, app, monkeypatch, has_cursors
 ):
     outbox = on_postgres
-    producer = outbox.producer()
-    producer.produce(_created(outbox.servers, f"{app}.another"), "{}")
-    assert producer.flush(30) == 0
+    _write_to_another_topic(outbox)
     outbox.configure_for(log=False)
     outbox.bridge.call("init")
     outbox.add(*_KEYS)
@@ -285,14 +289,28 @@ def test_re_anchoring_reads_no_topic_of_another_application(
     assert outbox.consumed() == outbox.written
 
 
+def test_a_new_shard_count_lets_replay_read_no_topic_of_another_application(
+    on_postgres, app, monkeypatch
+):
+    outbox = on_postgres
+    _write_to_another_topic(outbox)
+    outbox.configure_for(log=False)
+    outbox.bridge.call("init")
+    outbox.add(*_KEYS)
+    outbox.drain()
+    outbox.configure_for(log=False, more={"relay": {"shards": 2}})
+    read = _note_read_topics(monkeypatch)
+    outbox.bridge.call("replay", "--to", f"{app}--again")
+    assert read - {f"{app}--orders--dlq", f"{app}--again"} == {outbox.topic}
+
+
 def test_before_the_first_start_verify_reads_no_topic_of_another_application(
     on_postgres, app, monkeypatch
 ):
     outbox = on_postgres
-    producer = outbox.producer()
-    producer.produce(_created(outbox.servers, f"{app}.another"), "{}")
+    _write_to_another_topic(outbox)
     outbox.add(*_KEYS)
-    outbox.poll(producer)
+    outbox.poll(outbox.producer())
     outbox.add(*_KEYS)
     outbox.configure_for(log=True)
     outbox.bridge.call("init")

@@ -201,7 +201,7 @@ def require_last_records(context: JournalContext, journal: JournalReader) -> Non
     Raises:
         OperatorError: the journal lacks one of these events, or has different content for it.
     """
-    spans = context.whole_topics(journal_topics(context))
+    spans = context.whole_topics(journal_topics(context, named=()))
     tails = {
         partition: (max(begin, end - TAIL_OFFSETS), end)
         for partition, (begin, end) in spans.items()

@@ -79,7 +79,7 @@ def _unlisted_topics(
     names = context.names
     if not names.is_known_by_use_alone:
         return None
-    if are_topics_known(context.config, cursors):
+    if are_topics_known(cursors):
         return set()
     with start.refusing_unproven():
         rows = rows_from(context, start.cursor)
