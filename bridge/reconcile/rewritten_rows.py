@@ -13,7 +13,7 @@ from bridge.admin.context import JournalContext
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.plurals import count_of
-from bridge.errors import BridgeError
+from bridge.errors import BridgeError, OperatorError
 from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.risks import Risk
 from bridge.journals.ports.verify import RowState
@@ -39,6 +39,7 @@ _INSTALL_AGAIN = (
     "or asks you about them. That gives up the unpublished events whose rows are deleted"
 )
 _FROM_BEGINNING = ". Set `start: beginning` before, although that publishes the older rows too"
+_WHERE_READABLE = "run `bridge init` where it can read the topics"
 
 
 def repair_risks(config: Config, name: str) -> list[Risk]:
@@ -61,7 +62,9 @@ def repair_risks(config: Config, name: str) -> list[Risk]:
             loader.add_dead_letters()
         except BridgeError as e:
             what = f"it is unknown whether the trigger's repair would repeat events: {e.what}"
-            return [Risk("rewritten-rows", what, "run `bridge init` where it can read the topics")]
+            # A lost cursor is unreadable from everywhere.
+            hint = e.hint if isinstance(e, OperatorError) else None
+            return [Risk("rewritten-rows", what, hint or _WHERE_READABLE)]
         match_with_earlier(index, by_payload=False)
         [(published,)] = index.select(_COUNT_PUBLISHED, has_lost_copies)
 

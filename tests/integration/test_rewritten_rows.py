@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.integration import backups
+from tests.integration.administration import Administrator
 from tests.integration.cleaning import left_by_clean_up
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
 from tests.services.ports import reserve_port
@@ -219,6 +220,20 @@ def test_rows_that_were_only_missed_are_no_risk(outbox, columns):
     outbox.sql("DELETE FROM outbox WHERE message_key = 'c'")
     _drop_trigger(outbox)
     outbox.add("a", "b")
+    assert _reanchor(outbox)[0].code == 0
+    assert outbox.consumed() == outbox.written
+
+
+@pytest.mark.slow
+def test_a_repair_with_a_lost_cursor_names_the_way_on(outbox):
+    _publish(outbox, "a", log=False)
+    _drop_trigger(outbox)
+    outbox.add("b")
+    kafka, cursors = Administrator(outbox.servers), f"{outbox.app}--orders--cursors"
+    kafka.empty_topic(cursors)
+    assert "delete it and run `bridge cursors reanchor`" in _refused_repair(outbox)
+    kafka.delete_topic(cursors)
+    assert "bridge init" in outbox.bridge.end_of_call("cursors", "reanchor", "--yes").err
     assert _reanchor(outbox)[0].code == 0
     assert outbox.consumed() == outbox.written
 
