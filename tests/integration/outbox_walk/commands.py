@@ -18,7 +18,6 @@ _REPORTS_LOSS = re.compile(
     r"|part of the log (that )?cannot be read|were deleted or changed after `bridge init`"
 )
 _COMMAND = re.compile(r"`bridge ((?:init|uninstall|cursors (?:reanchor|accept-routing))[^`]*)`")
-_WARNS_OF_REWRITTEN_ROWS = "A published row whose payload was changed since looks like a missed one"
 _NAMES_CHANGED_ROWS = re.compile(
     r"not compared: .* rows bypassed the trigger .* payload was changed"
 )
@@ -112,11 +111,10 @@ class Commands:
         """Install again if a command reports that it has not recognised the rewritten rows."""
         said = " ".join(f"{ended.out}{ended.err}".split())
         changed = [event for event in self._ledger.events if event.is_changed and event.has_row]
-        would_repeat = _WARNS_OF_REWRITTEN_ROWS in said and bool(changed)
         has_left_out = "backfill_rows_missing" in said and any(map(self._is_awaited, changed))
         is_reanchor = command[:2] == _REANCHOR
         assert not (has_left_out and is_reanchor and self._outbox.variant.reads_log), "a stale list"
-        if not (would_repeat or has_left_out):
+        if not has_left_out:
             return
         assert depth <= 2 * _MAX_DEPTH, "the warnings lead in a circle"
         self.obey("uninstall", "--drop-events", depth=depth)
