@@ -2,10 +2,11 @@
 
 A trigger knows an outbox row by a digest that includes its payload. So in the database, a row that
 was migrated or redacted looks like one that the trigger has never seen. Only its record, or its
-unpublished copy, shows which it is.
+unpublished copy, shows which it is. Where the topics cannot show that, the operator decides.
 """
 
 from collections import Counter
+from collections.abc import Iterable, Sequence
 from contextlib import closing
 from itertools import chain
 
@@ -16,22 +17,22 @@ from bridge.core.plurals import count_of
 from bridge.errors import BridgeError, OperatorError
 from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.risks import Risk
-from bridge.journals.ports.verify import RowState
+from bridge.journals.ports.verify import RowState, SourceEvent
 from bridge.journals.registry import open_outbox_table, open_verify_source, trigger_numbers_events
 from bridge.reconcile.index import Index
 from bridge.reconcile.journal_rows import id_column
 from bridge.reconcile.loading import IndexLoader
 from bridge.reconcile.matchers.earlier import match_with_earlier
+from bridge.reconcile.placement import Placement, grown_topics
+from bridge.reconcile.retention import Retention
 from bridge.relay.risks import is_new
 
 __all__ = ["repair_risks"]
 
-# Without an event id or a time, any record of the key could be the row's: that is no evidence.
-_COUNT_PUBLISHED = """
-SELECT count(*) FROM rows JOIN records ON records.rowid = rows.record
-WHERE (rows.event_id = records.event_id OR rows.time_ms NOTNULL)
-  AND (rows.payload <> records.payload OR ?)
-"""
+_PAIRS = "rows JOIN records ON records.rowid = rows.record"
+_DIFFERING_PAIRS = f"{_PAIRS} WHERE rows.payload <> records.payload"
+# Without an event id or a time, the record may as well be that of a deleted row of the key.
+_IS_CERTAIN = "(rows.event_id = records.event_id OR rows.time_ms NOTNULL)"
 
 _INSTALL_AGAIN = (
     "stop the writers and the relays, and run `bridge uninstall --drop-events`, `bridge init` "
@@ -51,30 +52,27 @@ def repair_risks(config: Config, name: str) -> list[Risk]:
     if not context.open_installer().copies_missed_rows():
         return []
 
-    has_lost_copies = is_new(config, name)
     with Index() as index:
         loader = IndexLoader(context, index, id_column(context))
         if not (topics := _add_rows(context, loader)):
             return []
         try:
-            cursor = furthest_behind([stored.cursor for stored in context.cursors()])
+            cursors = [stored.cursor for stored in context.cursors()]
             loader.add_topics(context.whole_topics(topics), None, with_foreign=False)
             loader.add_dead_letters()
+            retention = _missing_records(context, topics, cursors)
         except BridgeError as e:
             what = f"it is unknown whether the trigger's repair would repeat events: {e.what}"
             # A lost cursor is unreadable from everywhere.
             hint = e.hint if isinstance(e, OperatorError) else None
             return [Risk("rewritten-rows", what, hint or _WHERE_READABLE)]
         match_with_earlier(index, by_payload=False)
-        [(published,)] = index.select(_COUNT_PUBLISHED, has_lost_copies)
+        if is_new(config, name):
+            effect = _effect_of_lost_copies(index, retention)
+        else:
+            effect = _effect_of_changes(context, index, retention, furthest_behind(cursors))
 
-    if published:
-        cause = "the copy table is gone" if has_lost_copies else "the payload was changed since"
-        effect = f"{count_of(published, 'published row')} again, because {cause}"
-    elif not has_lost_copies and (waiting := _count_unpublished(context, cursor)):
-        cause = "an unpublished copy with the same key matches no row"
-        effect = f"{count_of(waiting, 'changed row')} twice, because {cause}"
-    else:
+    if effect is None:
         return []
     remedy = _INSTALL_AGAIN + (_FROM_BEGINNING if journal.start == "now" else "")
     return [Risk("rewritten-rows", f"the trigger's repair may publish {effect}", remedy)]
@@ -90,13 +88,67 @@ def _add_rows(context: JournalContext, loader: IndexLoader) -> set[str]:
     return topics
 
 
-def _count_unpublished(context: JournalContext, cursor: Cursor | None) -> int:
-    """Count the pairs of a row without a copy and an unpublished copy without a row, by key."""
-    rows, copies = Counter[bytes](), Counter[bytes]()
-    with closing(open_verify_source(context.config, context.name, cursor, NoHeads)) as source:
+def _missing_records(
+    context: JournalContext, topics: Iterable[str], cursors: Sequence[Cursor]
+) -> Retention:
+    """Return the partitions in which a sent row may have no record of a relay.
+
+    Besides expired offsets, those before a cut-over and all compacted ones count as deleted.
+    """
+    facts = context.topics.facts(topics)
+    counts = {name: topic.partitions for name, topic in facts.items()}
+    cut_over = context.cut_over(context.ledger().notes)
+    spans = {}
+    for at, (begin, end) in context.offset_ranges(counts).items():
+        first = max(begin, cut_over.end(*at)) if cut_over else begin
+        spans[at] = (end if context.names.is_compacted(at[0]) else first, end)
+
+    placement = Placement(context, counts, grown_topics(facts, cursors))
+    until_ms = max((cursor.committed_at_ms for cursor in cursors), default=None)
+    return Retention(context.brokers.settings, spans, placement, None, until_ms)
+
+
+def _effect_of_lost_copies(index: Index, retention: Retention) -> str | None:
+    """Say what would be repeated if the copy table is gone, so that every row is copied."""
+    [(published,)] = index.select(f"SELECT count(*) FROM {_PAIRS}")
+    if published:
+        return f"{count_of(published, 'published row')} again, because the copy table is gone"
+    if retention.deleted:
+        return "rows again, because the copy table is gone, and the topics may lack their records"
+    return None
+
+
+def _effect_of_changes(
+    context: JournalContext, index: Index, retention: Retention, cursor: Cursor | None
+) -> str | None:
+    """Say what would be repeated if payloads were changed, by the strongest evidence."""
+    [(published,)] = index.select(f"SELECT count(*) FROM {_DIFFERING_PAIRS} AND {_IS_CERTAIN}")
+    if published:
+        cause = "the payload was changed since"
+        return f"{count_of(published, 'published row')} again, because {cause}"
+
+    keys_in_doubt = {pid for (pid,) in index.select(f"SELECT rows.pid FROM {_DIFFERING_PAIRS}")}
+    rows, copies, unknown = Counter[bytes](), Counter[bytes](), 0
+    source = open_verify_source(context.config, context.name, cursor, NoHeads, contents=True)
+    with closing(source):
         for event in source.rows():
             if event.state == RowState.NOT_COPIED:
                 rows[event.persistence_id] += 1
+                is_in_doubt = event.persistence_id in keys_in_doubt
+                unknown += is_in_doubt or _may_lack_record(context, retention, event)
             elif event.gone and event.state == RowState.PENDING:
                 copies[event.persistence_id] += 1
-    return (rows & copies).total()
+
+    if waiting := (rows & copies).total():
+        cause = "an unpublished copy with the same key matches no row"
+        return f"{count_of(waiting, 'changed row')} twice, because {cause}"
+    if unknown:
+        cause = "if the payload was changed after the insert, which the topics do not show"
+        return f"{count_of(unknown, 'row')} again {cause}"
+    return None
+
+
+def _may_lack_record(context: JournalContext, retention: Retention, event: SourceEvent) -> bool:
+    topics = context.names.of_tags(event.tags)
+    time_ms = event.content.time_ms if event.content else None
+    return any(retention.suspects(topic, event.persistence_id, None, time_ms) for topic in topics)

@@ -4,10 +4,14 @@ import json
 
 import pytest
 
+from bridge.config import load_config
+from bridge.kafka.consume.tail import read_partition
+from bridge.kafka.factory import kafka_settings
 from tests.integration import backups
 from tests.integration.administration import Administrator
 from tests.integration.cleaning import left_by_clean_up
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
+from tests.ops.cut_over.outbox import delete_records
 from tests.services.ports import reserve_port
 
 _REWRITE = "UPDATE outbox SET body = CONCAT(body, ' ')"
@@ -199,20 +203,117 @@ def test_the_repair_of_a_trigger_copies_no_unpublished_row_again(outbox, columns
     assert outbox.consumed() == outbox.written
 
 
-@pytest.mark.sampled
-def test_the_repair_of_a_copy_table_publishes_no_row_again(outbox):
-    _publish(outbox, "a", log=False)
+def _expire(outbox):
+    for partition in range(4):
+        delete_records(outbox.servers, outbox.topic, partition, -1)
+
+
+def _retained_keys(outbox):
+    settings = kafka_settings(load_config(outbox.bridge.config, {}))
+    return [r.key for p in range(4) for r in read_partition(settings, outbox.topic, p)]
+
+
+def _add_later(outbox, key):
+    """Add a row that is dated after all commits, by more than the clocks may differ."""
+    outbox.add(key)
+    later = "created_at = created_at + INTERVAL '1' MINUTE"
+    outbox.sql(f"UPDATE outbox SET {later} WHERE message_key = '{key}'")
+
+
+def _drop_copy_table(outbox):
     schema = "SELECT table_schema FROM information_schema.tables WHERE table_name = 'bridge_outbox'"
     outbox.sql(f"DROP TABLE {f'{outbox.sql(schema)[0][0]}.' * outbox.is_postgres}bridge_outbox")
-    assert "the copy table is gone" in _refused_repair(outbox)
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("columns", [{}, _UNTIMED], ids=["timed", "untimed"])
+def test_the_repair_of_a_copy_table_publishes_no_row_again(outbox, columns):
+    _publish(outbox, "a", log=False, columns=columns)
+    _drop_copy_table(outbox)
+    assert "1 published row again, because the copy table is gone" in _refused_repair(outbox)
     outbox.bridge.call("uninstall", "--drop-events")
     outbox.add("b")
+    decision = ("--if-unknown", "skip") if columns else ()
+    assert _reanchor(outbox, *decision)[0].code == 0
+    assert outbox.consumed() == outbox.written
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("damage", [_drop_trigger, _drop_copy_table])
+def test_a_repair_does_not_guess_about_a_row_whose_record_has_expired(outbox, damage):
+    _publish(outbox, "a", log=False)
+    _expire(outbox)
+    outbox.sql(_REWRITE)
+    damage(outbox)
+    assert "the topics " in _refused_repair(outbox)
+    outbox.bridge.call("uninstall", "--drop-events")
+    _add_later(outbox, "b")
+    assert _reanchor(outbox, "--if-unknown", "skip")[0].code == 0
+    assert _retained_keys(outbox) == [b"b"]
+
+
+@pytest.mark.slow
+def test_expired_records_are_no_risk_for_rows_that_are_newer(outbox):
+    _publish(outbox, "a", log=False)
+    _expire(outbox)
+    outbox.sql("DELETE FROM outbox")
+    _drop_trigger(outbox)
+    _add_later(outbox, "a")
     assert _reanchor(outbox)[0].code == 0
+    assert _retained_keys(outbox) == [b"a"]
+
+
+@pytest.mark.slow
+def test_a_repair_does_not_guess_about_a_row_that_a_cut_over_has_left_out(outbox):
+    Administrator(outbox.servers).create_topic(outbox.topic, {}, partitions=4)
+    outbox.add("a")
+    outbox.poll(outbox.producer(partitioner="murmur2_random"))
+    outbox.configure_for(log=False, columns={"sent": False, "headers": ["id"]})
+    outbox.bridge.call("init")
+    outbox.bridge.call("cut-over", "--yes", "--quiet-period", "0")
+    outbox.sql(_REWRITE)
+    _drop_trigger(outbox)
+    assert "may publish 1 row again" in _refused_repair(outbox)
+    outbox.bridge.call("uninstall", "--drop-events")
+    outbox.add("b")
+    assert _reanchor(outbox, "--if-unknown", "skip")[0].code == 0
     assert outbox.consumed() == outbox.written
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("columns", [{}, _UNTIMED], ids=["timed", "untimed"])
+def test_a_repair_does_not_guess_about_a_row_that_compaction_may_have_removed(outbox):
+    more = {"topics": {"compacted": [outbox.topic]}}
+    _publish(outbox, "a", log=False, more=more, accept_risks=["insert-order"])
+    _drop_trigger(outbox)
+    outbox.add("a")
+    outbox.sql("UPDATE outbox SET created_at = created_at - INTERVAL '1' HOUR WHERE id = 2")
+    assert "may publish 1 row again" in _refused_repair(outbox)
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("is_rewritten", [True, False], ids=["rewritten", "missed"])
+def test_without_an_id_or_a_time_the_operator_decides_about_a_repair(outbox, is_rewritten):
+    _publish(outbox, "a", log=False, columns=_UNTIMED)
+    _drop_trigger(outbox)
+    if is_rewritten:
+        outbox.sql(_REWRITE)
+    else:
+        outbox.sql("DELETE FROM outbox")
+        outbox.add("a")
+    assert "may publish 1 row again" in _refused_repair(outbox)
+
+    if is_rewritten:
+        outbox.bridge.call("uninstall", "--drop-events")
+        ended, _ = _reanchor(outbox, "--if-unknown", "skip")
+    else:
+        columns = {"sent": False, **_UNTIMED}
+        outbox.configure_for(log=False, columns=columns, accept_risks=["rewritten-rows"])
+        ended, _ = _reanchor(outbox)
+    assert (ended.code, outbox.consumed()) == (0, outbox.written)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("columns", [{}, {**_UNTIMED, "headers": ["id"]}], ids=["by time", "by id"])
 def test_rows_that_were_only_missed_are_no_risk(outbox, columns):
     _publish(outbox, "a", "b", log=False, columns=columns)
     outbox.sql("DELETE FROM outbox WHERE message_key = 'a'")
