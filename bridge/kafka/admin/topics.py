@@ -38,6 +38,7 @@ from bridge.kafka.admin.topic_settings import (
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S, await_result, fetch_metadata
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.errors import kafka_errors, outage, to_bridge_error
+from bridge.kafka.client.kept import KEPT_LIMIT_S
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
@@ -104,6 +105,7 @@ class KafkaTopics:
 
     def __init__(self, settings: KafkaSettings, defaults: TopicDefaults) -> None:
         self._admin = create_client(settings.admin_class, settings.administrator())
+        self._is_kept = False
         self._offsets = KafkaOffsets(settings)
         self._connection = settings
         self.defaults = defaults
@@ -382,11 +384,18 @@ class KafkaTopics:
     def _describe_known(
         self, names: Collection[str], *, is_repeat: bool = False
     ) -> dict[str, TopicDescription]:
+        """Ask the broker that the cluster last named as its controller, which may be any.
+
+        A client keeps waiting for that broker after it has stopped, so one that has been used is
+        treated as in `bridge.kafka.client.kept`.
+        """
         self._admin.poll(0)  # drains the client's log queue
         if not names:
             return {}
+        is_kept, self._is_kept = self._is_kept, True
         futures = self._admin.describe_topics(
-            TopicCollection(list(names)), request_timeout=CALL_TIMEOUT_S
+            TopicCollection(list(names)),
+            request_timeout=KEPT_LIMIT_S if is_kept else CALL_TIMEOUT_S,
         )
         found = {}
         for name, future in futures.items():
@@ -394,11 +403,10 @@ class KafkaTopics:
                 found[name] = self._result(future)
             except KafkaException as e:
                 if e.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
-                    # The client may keep waiting for a former controller; a new one looks it up
-                    # again.
                     settings = self._connection
                     self._admin = create_client(settings.admin_class, settings.administrator())
-                    if e.args[0].name() in _BROKER_LEFT and not is_repeat:
+                    self._is_kept = False
+                    if (is_kept or e.args[0].name() in _BROKER_LEFT) and not is_repeat:
                         return self._describe_known(names, is_repeat=True)
                     servers = settings.bootstrap_servers
                     raise to_bridge_error(e, f"describing topic {name} on {servers}") from e
