@@ -16,6 +16,7 @@ from bridge.records.avro_object import AvroObject, Record
 __all__ = [
     "ID_HEADER",
     "POLLER_NOTE",
+    "SUMMARY_NOTE",
     "ConnectorEvent",
     "CutOver",
     "TopicEnd",
@@ -30,7 +31,9 @@ ID_HEADER = "id"
 POLLER_NOTE = "cut-over/poller"
 """Exists if the cut-over was from a poller. It then stands where the other notes say connector."""
 
-_NOTE = "cut-over"
+SUMMARY_NOTE = "cut-over"
+"""Written when a cut-over begins, and again when it has finished."""
+
 _SUMMARY = AvroObject("cut-over", "cut-over.avsc")
 _EVENTS = AvroObject("cut-over", "cut-over-events.avsc")
 
@@ -111,10 +114,10 @@ class CutOver:
     @classmethod
     def from_notes(cls, notes: Mapping[str, bytes]) -> CutOver | None:
         """Return the journal's cut-over, if any. Raises OperatorError if a note is corrupt."""
-        if _NOTE not in notes:
+        if SUMMARY_NOTE not in notes:
             return None
-        found = _SUMMARY.decode(notes[_NOTE], dict)
-        names = [f"{_NOTE}/{number}" for number in range(found["parts"])]
+        found = _SUMMARY.decode(notes[SUMMARY_NOTE], dict)
+        names = [f"{SUMMARY_NOTE}/{number}" for number in range(found["parts"])]
         if absent := [name for name in names if name not in notes]:
             raise OperatorError(
                 f"the topic of parked entities has lost its record note/{absent[0]}",
@@ -132,8 +135,8 @@ class CutOver:
         ]
         summary = {"finished": self.finished, "parts": len(self.parts), "topics": topics}
         parts = () if self.finished else self.parts
-        events = {f"{_NOTE}/{number}": part for number, part in enumerate(parts)}
-        return {**events, _NOTE: _SUMMARY.encode(summary)}
+        events = {f"{SUMMARY_NOTE}/{number}": part for number, part in enumerate(parts)}
+        return {**events, SUMMARY_NOTE: _SUMMARY.encode(summary)}
 
     def end(self, topic: str, partition: int) -> int:
         """Return the offset below which a partition's records may be the connector's."""

@@ -100,7 +100,7 @@ class _Learner:
             self._revise(keys=keys | {"delete_after_ms": Guess(0, reason)})
         layout = self._layout
         if needs_cut_over(columns["sent"]) and layout.identity not in (None, *layout.headers):
-            reason = "with the row's id in each record, a repair repeats none of the poller's"
+            reason = "with the row's id in each record, a repair knows which the poller has sent"
             self._set_columns({"headers": Guess([*layout.headers, layout.identity], reason)})
 
     def _learn_value(self) -> None:

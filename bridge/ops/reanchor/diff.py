@@ -46,25 +46,27 @@ from bridge.reconcile.index import (
     RowEntry,
 )
 from bridge.reconcile.loading import IndexLoader
+from bridge.reconcile.matchers.cut_over import match_with_cut_over
 from bridge.reconcile.matchers.event_id import Scope, likeliest_candidates, match_by_event_id
 from bridge.reconcile.matchers.number import mark_taken, match_by_number
 from bridge.reconcile.row_filter import UnpublishedFilter
 from bridge.reconcile.row_order import RowOrder
 from bridge.reconcile.sources import open_source
 from bridge.reconcile.verdict import EventVerdict, IfUnknown, TopicEvidence, verdict_of
-from bridge.records.cut_over import CutOver
+from bridge.records.cut_over import ConnectorEvent, CutOver
 from bridge.records.topic_facts import TopicFacts
 
 __all__ = ["TopicDiff", "lost_records"]
 
 _log = get_logger("bridge.relay")
 
-_IS_CONNECTORS = f"origin = {Origin.FOREIGN:d} AND event_id IS NOT NULL"
+_IS_OTHERS = f"origin IN ({Origin.FOREIGN:d}, {Origin.CUT_OVER:d})"
+_IS_CONNECTORS = f"{_IS_OTHERS} AND event_id IS NOT NULL"
+# By id, as a restore may reuse numbers.
 _LEAVE_TO_CONNECTOR = f"""
 UPDATE rows SET pairing = {Pairing.SAME:d}, record = NULL WHERE NOT {IS_PRESENT} AND EXISTS (
   SELECT 1 FROM records
-  WHERE (records.event_id, records.topic) = (foreign_id, rows.topic)
-    AND origin = {Origin.FOREIGN:d})
+  WHERE (records.event_id, records.topic) = (foreign_id, rows.topic) AND {_IS_OTHERS})
 """
 _ADD_LOGGED = f"""
 INSERT INTO records (topic, pid, sequence_nr, payload, event_type, time_ms, event_id, origin)
@@ -192,9 +194,9 @@ class TopicDiff:
             if context.journal.start == "now":
                 add_rows_of_unknown_age(context, index)
         if topics.cut_over is not None:
-            events = _connector_events(topics.cut_over, topics.facts)
-            entries = ((*event, int(Origin.FOREIGN)) for event in events)
-            index.add("records", "topic, event_id, origin", entries)
+            events = _left_events(topics.cut_over, topics.facts)
+            entries = ((*event, int(Origin.CUT_OVER)) for event in events)
+            index.add("records", "topic, pid, sequence_nr, event_id, origin", entries)
         elif not has_cursors and (record := index.first_record(_IS_CONNECTORS)):
             raise needs_cut_over(context, f"topic {record.topic} holds records of Debezium")
 
@@ -205,6 +207,8 @@ class TopicDiff:
         if self._has_connector:
             index.sort("records", "event_id, topic")
             index.execute(_LEAVE_TO_CONNECTOR)
+        if self.topics.cut_over_ms and not self._by_event_id:
+            match_with_cut_over(index, self.topics.cut_over_ms)
 
     def _compare(self, start: StartPoint) -> None:
         index = self._index
@@ -374,15 +378,11 @@ class TopicDiff:
             )
 
 
-def _connector_events(
-    cut_over: CutOver, topics: Mapping[str, TopicFacts]
-) -> Iterator[tuple[str, int]]:
-    """Yield their topics and ids, as a restore may reuse numbers. A recreated topic lacks them."""
+def _left_events(cut_over: CutOver, topics: Mapping[str, TopicFacts]) -> Iterator[ConnectorEvent]:
+    """Return the events that were left to the former producer. A recreated topic lacks them."""
     same = {
         name
         for name, (topic_id, _) in cut_over.topics.items()
         if name in topics and topics[name].topic_id == topic_id
     }
-    for event in cut_over.events():
-        if event.topic in same and event.event_id is not None:
-            yield event.topic, event.event_id
+    return (event for event in cut_over.events() if event.topic in same)

@@ -81,7 +81,7 @@ def trigger_history(
                     loader.add_rows(rows, with_times=not by_payload)
                 if by_payload:
                     index.execute("UPDATE rows SET event_type = NULL")
-                match_with_earlier(index, by_payload=by_payload)
+                match_with_earlier(index, by_payload=by_payload, cut_over_ms=topics.cut_over_ms)
                 # The time in microseconds also exceeds the numbers of records that have expired.
                 offset = max(highest, time.time_ns() // 1_000)
                 numbers = Renumbering.of(offset, index.select(_MATCHED, keeps_uncertain))

@@ -9,6 +9,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.errors import OperatorError
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.reconcile.journal_rows import rows_from
+from bridge.reconcile.matchers.cut_over import cut_over_time
 from bridge.reconcile.placement import Placement, grown_topics
 from bridge.reconcile.retention import Retention
 from bridge.reconcile.topics import are_topics_known, tag_topics
@@ -28,6 +29,7 @@ class TopicState:
 
     Attributes:
         named: the topics to read besides those of the cursors; None if the names tell them all.
+        cut_over_ms: when a cut-over has finished, if it has left any event to the former producer.
         notes: to be committed when the cursors are reset.
     """
 
@@ -36,6 +38,7 @@ class TopicState:
     spans: OffsetRanges
     ledger: ParkedLedger
     cut_over: CutOver | None
+    cut_over_ms: int | None
     notes: Mapping[str, bytes]
     placement: Placement
     retention: Retention
@@ -56,12 +59,15 @@ def read_topic_state(
     cut_over = context.cut_over(ledger.notes)
     if cut_over is not None and not cut_over.finished:
         raise needs_cut_over(context, "its cut-over from Debezium is not finished")
+    cut_over_ms = cut_over_time(context) if cut_over and cut_over.parts else None
     until_ms = _published_until(cursors, ledger.notes)
     notes = {_PUBLISHED_UNTIL: b"%d" % until_ms} if until_ms else {}
     counts = {name: topic.partitions for name, topic in facts.items()}
     placement = Placement(context, counts, grown_topics(facts, cursors))
     retention = Retention(context.brokers.settings, spans, placement, cut_over, until_ms)
-    return TopicState(named, facts, spans, ledger, cut_over, notes, placement, retention)
+    return TopicState(
+        named, facts, spans, ledger, cut_over, cut_over_ms, notes, placement, retention
+    )
 
 
 def needs_cut_over(context: JournalContext, why: str) -> OperatorError:

@@ -10,12 +10,13 @@ from itertools import chain
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import ROUNDING_MS, RowFacts, is_rewritten, is_same_event
 from bridge.reconcile.index import Index, Origin, Pairing, RecordEntry, RecordState, RowEntry
+from bridge.reconcile.matchers.cut_over import UnidentifiedEvents
 
 __all__ = ["match_with_earlier"]
 
 _IS_FREE = f"pid = ? AND state = {RecordState.FREE:d} AND origin <> {Origin.FOREIGN:d}"
 _BY_ID = f"{_IS_FREE} AND event_id = ? ORDER BY +sequence_nr"
-# The row or the record has no event id. A cut-over's events have only that, so they are left out.
+# The row or the record has no event id. A cut-over's events have no time, so they are left out.
 _WITHOUT_ID = f"{_IS_FREE} AND (event_id IS NULL OR ? IS NULL) AND time_ms BETWEEN ? AND ?"
 _BY_PAYLOAD = f"{_WITHOUT_ID} AND payload IS ? ORDER BY sequence_nr LIMIT 1"
 _REMAINING = f"{_WITHOUT_ID} AND sequence_nr > ? ORDER BY sequence_nr LIMIT 1"
@@ -27,11 +28,12 @@ WHERE pid = ? AND state = {RecordState.FREE:d} AND sequence_nr = ?
 """
 
 
-def match_with_earlier(index: Index, *, by_payload: bool) -> None:
+def match_with_earlier(index: Index, *, by_payload: bool, cut_over_ms: int | None = None) -> None:
     """Pair each row as `SAME` or `UNKNOWN` with an event, or leave it unpaired.
 
     Args:
         by_payload: a row that has an event's id is that event, whatever its payload.
+        cut_over_ms: the `cut_over_time`, if the index has a cut-over's events.
     """
     for columns in _SORTED_BY:
         index.sort("records", f"pid, state, {columns}")
@@ -40,6 +42,7 @@ def match_with_earlier(index: Index, *, by_payload: bool) -> None:
     for row in index.rows("true ORDER BY rowid"):
         _take(index, row, row.id_facts, _with_payload(index, row))
 
+    unidentified = UnidentifiedEvents(index, cut_over_ms) if cut_over_ms else None
     previous = 0
     for row in index.rows("true ORDER BY rowid"):
         if row.record is not None:
@@ -53,7 +56,8 @@ def match_with_earlier(index: Index, *, by_payload: bool) -> None:
         by_id = list(index.records(_BY_ID, row.pid, row.event_id))
         without_id = list(index.records(_REMAINING, row.pid, row.event_id, *_times(row), after))
         facts = row.id_facts._replace(payload=None) if by_payload else row.id_facts
-        _take(index, row, facts, chain(by_id, without_id))
+        left = unidentified.first_free(row) if unidentified else ()
+        _take(index, row, facts, chain(by_id, without_id, left))
 
 
 def _with_payload(index: Index, row: RowEntry) -> Iterator[RecordEntry]:

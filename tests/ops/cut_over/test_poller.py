@@ -228,6 +228,75 @@ def test_an_interrupted_cut_over_is_resumed_and_a_later_repair_repeats_nothing(o
     assert outbox.published() == [1, 2, 3, 4]
 
 
+def _hand_over(outbox, **columns):
+    """The poller has sent rows 2 to 5, and skipped the first."""
+    outbox.configure_for(log=False, columns=columns)
+    outbox.skip("a", later="ab")
+    outbox.commit("c")
+    outbox.bridge.call("init")
+    outbox.commit("a")
+    outbox.send()
+    assert "warning" not in outbox.cut_over("--yes").out
+
+
+def _reanchor(outbox, *flags):
+    """Return the exit code, and the kind and key of each difference."""
+    file = outbox.bridge.config.with_name("report.jsonl")
+    ended = outbox.bridge.end_of_call("cursors", "reanchor", "--yes", "--report", str(file), *flags)
+    lines = map(json.loads, file.read_text().splitlines())
+    return ended.code, sorted((line["kind"], line["persistence_id"]) for line in lines)
+
+
+def test_a_reanchor_knows_the_rows_of_the_poller_by_their_numbers(outbox):
+    _hand_over(outbox)
+    outbox.commit("a")
+    assert _reanchor(outbox) == (0, [("missing", "a")])
+    assert outbox.published() == [1, 2, 3, 4, 5, 6]
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ({}, {}),
+        pytest.param({"timestamp": None}, {"timestamp": None}, marks=pytest.mark.slow),
+        pytest.param({}, {"headers": ["id"]}, marks=pytest.mark.slow),
+        pytest.param({"headers": ["id"]}, {}, marks=pytest.mark.slow),
+    ],
+    ids=["no id", "no id and no time", "id added", "id removed"],
+)
+def test_a_new_trigger_does_not_take_the_rows_of_the_poller_for_new_ones(outbox, before, after):
+    _hand_over(outbox, **before)
+    outbox.drain()
+    outbox.bridge.call("uninstall")
+    outbox.commit("a")
+    outbox.configure_for(log=False, columns=after)
+    outbox.bridge.call("init")
+
+    code, differences = _reanchor(outbox)
+    assert code == 6
+    assert [key for kind, key in differences if kind != "unknown_id"] == ["a"]
+    assert _reanchor(outbox, "--if-unknown", "skip")[0] == 0
+    outbox.drain()
+    assert outbox.published() == [1, 2, 3, 4, 5, 6]
+    outbox.bridge.call("acknowledge", "reanchor")  # the time without a trigger
+    assert outbox.bridge.end_of_call("verify").code == 0
+    assert _reanchor(outbox) == (0, [])
+
+
+@pytest.mark.slow
+def test_a_row_from_after_the_cut_over_is_none_of_the_deleted_ones(outbox):
+    _hand_over(outbox)
+    outbox.drain()
+    outbox.bridge.call("uninstall")
+    outbox.sql("DELETE FROM outbox")
+    outbox.commit("a")
+    outbox.sql("UPDATE outbox SET created_at = created_at + interval '1 minute'")
+    outbox.bridge.call("init")
+    code, differences = _reanchor(outbox)
+    assert (code, [kind for kind, _ in differences if kind != "lost"]) == (0, ["missing"])
+    assert outbox.published() == [1, 2, 3, 4, 5, 6]
+
+
 def test_a_poller_is_recognized_on_a_table_with_the_columns_of_debezium(keeping):
     keeping.configure({"columns": {"id": "n", "sent": False}})
     first, _, third = keeping.write("aaa")

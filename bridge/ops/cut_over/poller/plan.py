@@ -147,8 +147,8 @@ class PollerPlan(CutOverPlan):
         matched = sum(count.matched for count in counts)
         report.repetitions = report.records - report.unmatched - matched
         layout = self._context.journal.effective_layout
-        report.lacks_ids = layout.identity is not None and layout.identity not in layout.headers
-        if report.lacks_ids and (numbers := report.named_numbers()):
+        lacks_ids = layout.identity is not None and layout.identity not in layout.headers
+        if lacks_ids and (numbers := report.named_numbers()):
             report.ids = _ids_in_table(self._context, numbers)
 
     def _require_matches(self) -> None:

@@ -63,20 +63,13 @@ _UNDECIDED: Mapping[ReportKind, Doubt] = {
 _LISTED = dict.fromkeys((*_UNDECIDED, RowKind.SUPERSEDED), EXAMPLES) | {RowKind.OVERTAKEN: 1_000}
 """How many rows are named. The skipped ones are the operator's lost events, so nearly all are."""
 
-_NO_IDS = (
-    "warning: the trigger does not copy the rows' ids, so a later `bridge cursors reanchor` would "
-    "publish the poller's rows again. To prevent that, add the id's column to `columns.headers`, "
-    "and run `bridge uninstall --drop-events` and `bridge init` before the cut-over"
-)
-
 
 class PollerReport(CutOverReport):
     """Names the first rows of a kind, and the last.
 
     Attributes:
         unmatched: the records that equal no row.
-        lacks_ids: the reader does not return the rows' ids.
-        ids: the examples' ids by sequence number, in that case.
+        ids: the examples' ids by sequence number, if the reader does not return them.
     """
 
     undecided = _UNDECIDED
@@ -85,7 +78,6 @@ class PollerReport(CutOverReport):
     def __init__(self) -> None:
         super().__init__(RowKind)
         self.unmatched = 0
-        self.lacks_ids = False
         self.ids: Mapping[int | None, str] = {}
 
     def add_row(self, outcome: RowOutcome, row: RowEntry) -> None:
@@ -105,8 +97,6 @@ class PollerReport(CutOverReport):
         yield from columns([records, *counted], right=[0])
         if self.count(RowKind.OVERTAKEN):
             yield "Consumers will get each skipped row after the later rows of its key."
-        if self.lacks_ids:
-            yield _NO_IDS
 
     def as_dict(self) -> dict[str, Any]:
         return super().as_dict() | {"unmatched": self.unmatched}
