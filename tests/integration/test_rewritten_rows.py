@@ -288,6 +288,10 @@ def test_a_repair_does_not_guess_about_a_row_that_compaction_may_have_removed(ou
     outbox.add("a")
     outbox.sql("UPDATE outbox SET created_at = created_at - INTERVAL '1' HOUR WHERE id = 2")
     assert "may publish 1 row again" in _refused_repair(outbox)
+    outbox.bridge.call("uninstall", "--drop-events")
+    ended, report = _reanchor(outbox)
+    assert (ended.code, report) == (0, [("missing", "a")])  # its id follows the published row's
+    assert outbox.consumed() == outbox.written
 
 
 @pytest.mark.sampled
