@@ -98,8 +98,9 @@ def reset(
     if if_unknown and not from_journal:
         raise click.UsageError("--if-unknown needs --from-journal")
     config = state.config
+    projections = _load(targets)
 
-    async def from_topics(projections: Sequence[Projection]) -> None:
+    async def from_topics() -> None:
         restarts = []
         for loaded in projections:
             topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
@@ -118,15 +119,15 @@ def reset(
         click.echo("caught up")
 
     if from_journal:
-        _rebuild(targets, config, if_unknown, yes=yes, keep_rows=keep_rows)
+        _rebuild(projections, config, if_unknown, yes=yes, keep_rows=keep_rows)
     else:
-        _with_stores(targets, from_topics)
-    for target in targets if wait else ():
-        _with_store(target, catch_up)
+        _with_stores(projections, from_topics)
+    for loaded in projections if wait else ():
+        _with_stores([loaded], partial(catch_up, loaded))
 
 
 def _rebuild(
-    targets: Sequence[str],
+    projections: Sequence[Projection],
     config: Config,
     if_unknown: IfUnknown | None,
     *,
@@ -140,10 +141,10 @@ def _rebuild(
     if not yes:
         require_terminal()
     # The store is checked before the long read, which runs outside an event loop for Ctrl-C.
-    checked = _with_stores(targets, lambda projections: asyncio.sleep(0, projections))
+    _with_stores(projections, partial(asyncio.sleep, 0))
     with StepProgress() as line, ExitStack() as stack:
         rebuilds = []
-        for loaded in checked:
+        for loaded in projections:
             cut = SubscribedTopics(loaded, config)
             spools = stack.enter_context(read_journals(loaded, config, cut, if_unknown, line.step))
             rebuilds.append(Rebuild(loaded, config, cut, spools))
@@ -169,7 +170,7 @@ def _rebuild(
                     "had sent"
                 )
 
-        async def apply(projections: Sequence[Projection]) -> int:
+        async def apply() -> int:
             restarts = [rebuild.restart for rebuild in rebuilds]
             await reset_together(restarts, config, keep_rows=keep_rows)
             for rebuild in rebuilds:
@@ -178,7 +179,7 @@ def _rebuild(
             return sum(entity.events for entities in waiting for entity in entities)
 
         confirm(yes=yes)
-        letters = _with_stores(targets, apply)
+        letters = _with_stores(projections, apply)
     counted = count_of(letters, "dead letter")
     click.echo(f"rebuilt, with {counted}: its workers go on from the topics")
 
@@ -278,17 +279,20 @@ def repair[T](target: str, work: Callable[[Projection, Repairs], Awaitable[T]]) 
 
 
 def _with_store[T](target: str, work: Callable[[Projection], Awaitable[T]]) -> T:
-    return _with_stores([target], lambda projections: work(projections[0]))
+    [loaded] = _load([target])
+    return _with_stores([loaded], partial(work, loaded))
 
 
-def _with_stores[T](
-    targets: Sequence[str], work: Callable[[Sequence[Projection]], Awaitable[T]]
-) -> T:
-    from bridge.projections.handlers.hosting import HandlerHost
+def _load(targets: Sequence[str]) -> list[Projection]:
+    """Call this once in a command: a module's ``__getattr__`` may make a new store each time."""
     from bridge.projections.loader import load_projection
-    from bridge.projections.stores.base import opened
 
-    projections = [load_projection(target) for target in dict.fromkeys(targets)]
+    return [load_projection(target) for target in dict.fromkeys(targets)]
+
+
+def _with_stores[T](projections: Sequence[Projection], work: Callable[[], Awaitable[T]]) -> T:
+    from bridge.projections.handlers.hosting import HandlerHost
+    from bridge.projections.stores.base import opened
 
     async def run() -> T:
         # Django's `on_commit` functions have to finish when the store closes.
@@ -297,7 +301,7 @@ def _with_stores[T](
             async with AsyncExitStack() as stack:
                 for loaded in projections:
                     await stack.enter_async_context(opened(loaded.store))
-                return await work(projections)
+                return await work()
 
     return asyncio.run(run())
 
