@@ -46,7 +46,7 @@ def cut_over_time(context: JournalContext) -> int | None:
     spans = context.whole_topics([parked_topic_name(context.config.app, context.name)])
     messages = (message for _, message in read_messages(context.brokers.settings, spans))
     key = note_key(SUMMARY_NOTE)
-    return max((one.timestamp()[1] for one in messages if one.key() == key), default=None)
+    return max((note.timestamp()[1] for note in messages if note.key() == key), default=None)
 
 
 def match_with_cut_over(index: Index, finished_ms: int) -> None:
