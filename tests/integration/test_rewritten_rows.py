@@ -84,6 +84,24 @@ def test_by_number_takes_the_event_id_for_proof(outbox):
     assert (ended.code, report, outbox.consumed()) == (0, [], {"a": [0]})
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("change", "consumed"),
+    [
+        ("message_key = 'b'", {"a": [0], "b": [0]}),
+        ("id = id + 1", {"a": [0, 0]}),
+        ("body = CONCAT(body, ' '), created_at = created_at + INTERVAL '1' MINUTE", {"a": [0, 0]}),
+    ],
+    ids=["key", "id", "payload and time"],
+)
+def test_a_row_that_an_update_has_made_another_is_a_new_event(outbox, change, consumed):
+    _publish(outbox, "a")
+    outbox.sql(f"UPDATE outbox SET {change}")
+    backups.lose_log(outbox)
+    assert _reanchor(outbox)[0].code == 0
+    assert outbox.consumed() == consumed
+
+
 @pytest.mark.sampled
 @pytest.mark.parametrize("timed", [True, False])
 def test_a_row_with_a_reused_id_is_a_new_event(outbox, timed):
