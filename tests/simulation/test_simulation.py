@@ -109,12 +109,14 @@ _ONCE_FAILED = {
 """Worlds that found a bug, by the bug, each with the faults that must still be injected."""
 
 _FIRST_SEEDS = {
-    "any-producer-is-own": 55,
+    "any-producer-is-own": 17,
+    "any-record-is-own": 14,
     "commits-during-a-reset": 10,
-    "cursor-kept-across-producers": 15,
+    "cursor-kept-across-producers": 103,
     "cursor-read-up-to-stable-offset": 12,
-    "cut-transaction-not-put-back": 2,
-    "ids-given-up-without-second-read": 152,
+    "cut-transaction-not-put-back": 12,
+    "heads-kept-when-starting-over": 15,
+    "ids-given-up-without-second-read": 24,
     "late-events-forgotten": 38,
     "late-outcomes-accepted": 15,
     "log-position-not-advanced": 397,
@@ -125,7 +127,7 @@ _FIRST_SEEDS = {
     "stale-cursor-believed": 113,
     "stale-heads-believed": 152,
     "unknown-outcome-is-committed": 15,
-    "unknown-outcome-is-resent": 103,
+    "unknown-outcome-is-resent": 50,
     "witness-of-a-successor-driven-out": 95,
 }
 """Seeds that are tried first for faults that take many worlds to show; it only saves time."""
