@@ -82,6 +82,7 @@ def relay(stage):
     }
 
 
+@pytest.mark.slow_cases("postgresql")
 def test_the_unedited_output_relays_the_table(stage):
     stage.sql("CREATE TABLE orders (id int PRIMARY KEY, status text, data json)")
     stage.sql(_TABLE, _INSERT.format(1))
@@ -97,6 +98,7 @@ def test_the_unedited_output_relays_the_table(stage):
     assert "--table" not in discover(stage).out  # bridge's own tables are no candidates
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_the_printed_grants_are_enough(stage, role):
     found = discover(stage, url=role)
     assert (found.code, "database-privilege" in found.err) == (3, True), found

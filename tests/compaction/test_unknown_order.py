@@ -52,6 +52,7 @@ def test_a_time_that_precedes_the_commit_brings_back_no_older_state(states):
     [("postgresql", {}), ("postgresql", _TRIGGER), ("mariadb", {})],
     ids=["wal", "trigger", "binlog"],
 )
+@pytest.mark.slow_cases("wal-skip", "trigger-publish")
 def test_a_first_backfill_asks_about_its_doubtful_keys(
     request, tmp_path, kafka, app, product, journal, decision
 ):

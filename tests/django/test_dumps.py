@@ -143,7 +143,7 @@ def bridge(migrated, kafka, app, tmp_path):
     ["psycopg", "sqlite", "mariadb"],
     indirect=True,
 )
-@pytest.mark.slow_cases("psycopg")
+@pytest.mark.slow_cases("psycopg", "mariadb")
 def test_after_flush_and_load_the_relay_stops_and_a_reanchor_doubles_nothing(bridge, tmp_path):
     _append(*_ENTITIES)
     bridge.run("relay", "--until-caught-up")
@@ -164,6 +164,7 @@ def test_after_flush_and_load_the_relay_stops_and_a_reanchor_doubles_nothing(bri
 
 
 @pytest.mark.servers
+@pytest.mark.slow_cases("psycopg", "mariadb")
 def test_a_relay_that_runs_during_flush_and_load_stops(bridge, tmp_path):
     _append(*_ENTITIES)
     bridge.run("relay", "--until-caught-up")

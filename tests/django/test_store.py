@@ -525,6 +525,7 @@ def test_a_handler_reads_a_model_where_it_is_written(url, use, tmp_path, monkeyp
 
 
 @on_servers
+@pytest.mark.slow_cases("psycopg")
 def test_a_hung_call_fails_once_its_transaction_has_ended():
     release = threading.Event()
     handler, _ = then(release.wait)

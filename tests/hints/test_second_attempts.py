@@ -145,6 +145,7 @@ def _named_topics(printed):
 
 
 @each_source("postgresql-log", "mariadb-trigger")
+@pytest.mark.slow_cases("postgresql-log")
 def test_a_new_app_repeats_no_row_and_can_continue_the_topic(first):
     first.bridge.call("uninstall", "--drop-events")
     former = first.app

@@ -27,6 +27,7 @@ def _warnings(logs):
 
 @either_way
 @pytest.mark.sampled
+@pytest.mark.slow_cases("mariadb-trigger")
 def test_only_old_rows_that_every_cursor_has_passed_are_deleted(outbox, log):
     outbox.add("sent")
     outbox.sql("UPDATE outbox SET sent_at = created_at")
@@ -70,6 +71,7 @@ def test_a_listed_row_is_not_mistaken_for_its_successor_and_no_writer_is_waited_
     assert outbox.keys_in_table() == ["new"]
 
 
+@pytest.mark.slow_cases("postgresql")
 def test_a_locked_row_and_an_open_insert_keep_no_other_row(outbox):
     outbox.configure_for(log=True, delete_after_ms=0)
     outbox.bridge.call("init")
@@ -208,6 +210,7 @@ def test_a_status_needs_its_values(outbox):
 
 
 @pytest.mark.parametrize("log", [True, pytest.param(False, marks=pytest.mark.slow)])
+@pytest.mark.slow_cases("mariadb-True")
 def test_check_tries_the_privilege_that_init_grants(outbox, log):
     role, admin = f"relay_{outbox.topic[-12:]}", outbox.url
     create = (
@@ -280,6 +283,7 @@ def test_on_mysql_the_clean_up_waits_for_no_row_while_it_holds_another(outbox):
 
 @either_way
 @pytest.mark.sampled
+@pytest.mark.slow_cases("postgresql-log")
 def test_check_warns_of_rows_without_a_time_and_its_hint_frees_them(outbox, log):
     outbox.configure_for(
         log=log, delete_after_ms=_HOUR_MS, columns={"timestamp": "sent_at", "sent": False}

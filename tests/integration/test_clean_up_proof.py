@@ -82,6 +82,7 @@ def test_no_row_is_deleted_until_a_reanchor_has_refilled_a_deleted_topic(on_post
         pytest.param("mysql", True, marks=[pytest.mark.stores, pytest.mark.slow]),
     ],
 )
+@pytest.mark.slow_cases("postgresql-False")
 def test_the_same_holds_for_the_other_orderings(request, tmp_path, kafka, app, product, log):
     url = url_of(request, product)
     _lose_a_topic(PolledOutbox(tmp_path, url, kafka.bootstrap_servers, app), log)
@@ -137,6 +138,7 @@ def test_the_same_events_row_for_a_second_topic_is_published_or_stays(outbox, lo
 
 @pytest.mark.sampled
 @either_way
+@pytest.mark.slow_cases("postgresql-log")
 def test_of_a_parked_entity_only_the_discarded_row_stays(outbox, log):
     outbox.configure_for(log=log, delete_after_ms=0, more={"topics": {"max_topics": 1}})
     outbox.bridge.call("init")
@@ -216,6 +218,7 @@ def test_a_journal_that_began_now_gets_its_deleted_topic_back(outbox, log):
     assert not log or "old" not in published
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_the_hint_for_rows_from_before_the_clean_up_deletes_those_in_the_topics(outbox):
     outbox.configure_for(log=True)
     outbox.bridge.call("init")
@@ -252,6 +255,7 @@ def _own(outbox):
 
 
 @either_way
+@pytest.mark.slow_cases("trigger")
 def test_no_row_is_deleted_while_one_shard_lags(on_postgres, log):
     outbox, keys = on_postgres, [f"k{n}" for n in range(8)]
     outbox.configure_for(log=log, delete_after_ms=0, more={"relay": {"shards": 2}})
@@ -291,6 +295,7 @@ def test_kept_rows_are_still_deleted_after_the_steps_for_a_lost_slot(on_postgres
     assert outbox.consumed() == outbox.written
 
 
+@pytest.mark.slow_cases("postgresql")
 def test_an_entry_with_a_number_that_no_event_has_is_no_proof(outbox):
     outbox.configure_for(log=True)
     outbox.bridge.call("init")

@@ -112,6 +112,7 @@ def _polled(stage, **journal):
     return outbox
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_a_row_is_deleted_when_it_is_old_whatever_the_time_of_its_bundle(stage):
     outbox = _polled(stage, delete_after_ms=86_400_000, records={"timestamp": "publish"})
     insert = (
@@ -147,6 +148,7 @@ def _kill_before_the_entries(outbox):
         relay.kill()
 
 
+@pytest.mark.slow_cases("postgresql")
 def test_the_successor_of_a_killed_relay_reads_the_unqueued_events_again(stage):
     outbox = _polled(stage, delete_after_ms=0)
     _kill_before_the_entries(outbox)
@@ -154,6 +156,7 @@ def test_the_successor_of_a_killed_relay_reads_the_unqueued_events_again(stage):
     assert outbox.consumed() == outbox.written
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_unqueued_events_whose_log_is_gone_stay_until_they_are_verified(stage):
     outbox = _polled(stage, delete_after_ms=0)
     _kill_before_the_entries(outbox)

@@ -274,6 +274,7 @@ def proxy(secured_kafka):
 
 
 @pytest.mark.parametrize("role", ["leader", "standby"])
+@pytest.mark.slow_cases("standby")
 def test_an_idle_relay_opens_no_connection_and_requests_no_token(
     secured_kafka, proxy, endpoint, tmp_path, app, role
 ):

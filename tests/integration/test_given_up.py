@@ -85,6 +85,7 @@ def test_marked_rows_of_a_lost_log_are_published_or_counted(request, outbox, pro
 
 
 @pytest.mark.parametrize("product", ["postgresql", "mariadb"])
+@pytest.mark.slow_cases("mariadb")
 def test_a_repaired_trigger_is_named(outbox):
     outbox.configure_for(log=False)
     outbox.bridge.call("init")

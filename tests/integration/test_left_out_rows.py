@@ -32,6 +32,7 @@ def _given_up(stage):
     return list(stage.bridge.end_of_call("verify", "--json").json["coverage"]["given_up"])
 
 
+@pytest.mark.slow_cases("postgres")
 def test_rows_without_a_topic_are_parked_and_deleted_ones_are_counted(stage):
     stage.sql(
         "CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype varchar(9),"

@@ -78,6 +78,7 @@ def _proposed_zone(outbox):
 
 @pytest.mark.sampled
 @pytest.mark.parametrize(("hours", "level"), [(9, "error"), (-8, "warning")], ids=["east", "west"])
+@pytest.mark.slow_cases("mariadb-west")
 def test_discover_and_check_notice_the_servers_local_time(outbox, hours, level):
     outbox.configure_for(log=False)
     outbox.bridge.call("init")
@@ -99,6 +100,7 @@ def test_discover_and_check_notice_the_servers_local_time(outbox, hours, level):
         assert _levels(outbox) == []
 
 
+@pytest.mark.slow_cases("postgresql")
 def test_on_a_server_in_utc_only_a_time_ahead_of_the_clock_is_reported(outbox):
     outbox.configure_for(log=False)
     outbox.bridge.call("init")

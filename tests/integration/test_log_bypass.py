@@ -7,6 +7,7 @@ from tests.integration.poller import DATABASES, PolledOutbox, url_of
 
 
 @pytest.mark.parametrize("database", DATABASES)
+@pytest.mark.slow_cases("mariadb")
 def test_the_hint_of_verify_publishes_the_row_once(request, tmp_path, kafka, app, database):
     outbox = PolledOutbox(tmp_path, url_of(request, database), kafka.bootstrap_servers, app)
     prepare_bypass(outbox)

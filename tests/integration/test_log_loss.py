@@ -145,6 +145,7 @@ def test_a_gap_is_named_and_is_refused_if_an_event_store_deletes_rows(outbox):
     assert "events may be unpublished" in outbox.bridge.call("uninstall")
 
 
+@pytest.mark.slow_cases("wal")
 def test_a_new_backfill_drops_no_deleted_event_that_the_log_still_has(outbox):
     _event_store(outbox)
     _append(outbox, 1)
@@ -285,6 +286,7 @@ def _renew_the_log(outbox):
 
 
 @pytest.mark.parametrize("age", ["id", pytest.param("timestamp", marks=pytest.mark.slow)])
+@pytest.mark.slow_cases("mariadb-id")
 def test_a_row_that_commits_after_the_start_with_a_lower_id_or_time_is_not_old(outbox, age):
     """The old row with the same id or time is deleted, so that a count would show nothing."""
     outbox.sql("ALTER TABLE outbox ADD COLUMN n bigint")

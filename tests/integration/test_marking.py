@@ -23,6 +23,7 @@ def _unmarked(outbox):
     return sorted(key for (key,) in found if key != "last")
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_published_rows_are_marked_raise_no_alarm_and_no_poller_sends_them_again(outbox):
     Administrator(outbox.servers).create_topic(outbox.topic, {}, 4)
     outbox.add("by the poller")
@@ -54,6 +55,7 @@ def test_published_rows_are_marked_raise_no_alarm_and_no_poller_sends_them_again
     assert outbox.consumed() == {k: v for k, v in outbox.written.items() if k != "filtered"}
 
 
+@pytest.mark.slow_cases("postgresql")
 def test_a_reanchor_refills_a_deleted_topic_from_the_rows_that_the_relay_has_marked(outbox):
     outbox.configure_for(log=True, mark_sent=True)
     outbox.bridge.call("init")
@@ -79,6 +81,7 @@ def test_a_replay_has_the_rows_that_the_relay_has_marked(outbox):
 
 
 @pytest.mark.sampled
+@pytest.mark.slow_cases("mariadb")
 def test_a_row_that_the_relay_has_marked_is_not_taken_for_an_older_one_of_the_poller(outbox):
     outbox.configure_for(log=True, mark_sent=True)
     outbox.bridge.call("init")
@@ -95,6 +98,7 @@ def test_a_row_that_the_relay_has_marked_is_not_taken_for_an_older_one_of_the_po
 
 
 @pytest.mark.sampled
+@pytest.mark.slow_cases("postgresql")
 def test_going_back_repeats_only_unmarked_rows_and_a_second_hand_over_loses_none(outbox):
     outbox.configure_for(log=True, mark_sent=True)
     outbox.bridge.call("init")

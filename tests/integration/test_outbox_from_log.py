@@ -41,6 +41,7 @@ def _lose_the_log(outbox):
     )
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_old_kept_and_deleted_rows_are_published_in_commit_order(outbox):
     outbox.write("a", 1)
     outbox.configure({"relay": {"shards": 2}}, partitions=2)
@@ -101,6 +102,7 @@ def test_verify_finds_a_changed_row_and_a_lost_record(outbox):
     assert (missing["sequence_nr"], missing["detail"]) == (None, f"event id '{other}'")
 
 
+@pytest.mark.slow_cases("wal")
 def test_start_now_lists_no_row(outbox):
     outbox.write("a", 1, 2)
     outbox.configure(start="now")
@@ -117,6 +119,7 @@ def test_start_now_lists_no_row(outbox):
     assert outbox.verified() == {"unidentified": 2, "compared": 1}
 
 
+@pytest.mark.slow_cases("wal")
 def test_a_parked_event_whose_row_is_gone_is_replayed_from_its_dead_letter(outbox, kafka):
     # Not for the dead-letter topic, or the relay would refuse to park.
     outbox.configure({"topics": {"config": {"retention.ms": "86400000"}}})
@@ -187,6 +190,7 @@ def test_an_oversized_row_parks_only_its_entity_and_is_replayed_from_the_table(o
     assert outbox.values() == {**kept, "changed": [2], "other": [1]}
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_after_a_lost_log_the_kept_rows_are_published_once_under_higher_numbers(outbox):
     outbox.configure()
     outbox.bridge.call("init")
@@ -207,6 +211,7 @@ def test_after_a_lost_log_the_kept_rows_are_published_once_under_higher_numbers(
     assert outbox.verified() == {"compacted": 2, "compared": 4}
 
 
+@pytest.mark.slow_cases("wal")
 def test_lost_cursors_cost_no_event_that_only_the_log_has(outbox, kafka):
     outbox.configure()
     outbox.bridge.call("init")

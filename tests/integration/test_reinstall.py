@@ -117,6 +117,7 @@ def test_rows_without_a_time_or_an_event_id_need_a_decision(outbox):
 @pytest.mark.parametrize("to_log", [True, False])
 @pytest.mark.parametrize("uninstalls_first", [True, False])
 @pytest.mark.parametrize("timestamp", [None, "created_at"])
+@pytest.mark.slow_cases("None-True-True-postgresql")
 def test_a_switch_between_trigger_and_log_publishes_each_event_once(
     outbox, product, to_log, uninstalls_first, timestamp
 ):
@@ -176,6 +177,7 @@ def test_the_trigger_of_another_table_is_neither_called_a_leftover_nor_taken_ove
 @pytest.mark.sampled
 @pytest.mark.parametrize("product", ["postgresql", "mariadb"])
 @pytest.mark.parametrize("to_log", [True, False])
+@pytest.mark.slow_cases("False-mariadb")
 def test_an_event_store_switches_by_the_same_steps(request, tmp_path, kafka, app, product, to_log):
     url = url_of(request, product)
     trigger, log = _EVENT_STORES[product]

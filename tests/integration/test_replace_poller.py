@@ -164,6 +164,7 @@ def test_a_topic_that_no_row_named_at_the_first_start_is_checked_at_its_first_us
 
 
 @pytest.mark.parametrize("rows_remain", [True, False])
+@pytest.mark.slow_cases("False")
 def test_a_poller_that_deletes_its_rows_after_init_is_refused(on_postgres, rows_remain):
     outbox, poller = on_postgres, on_postgres.producer()
 
@@ -186,6 +187,7 @@ def test_a_poller_that_deletes_its_rows_after_init_is_refused(on_postgres, rows_
 
 
 @pytest.mark.parametrize("is_named_at_the_start", [True, False])
+@pytest.mark.slow_cases("True")
 def test_a_topic_whose_name_would_be_escaped_is_not_replaced(on_postgres, is_named_at_the_start):
     outbox, name = on_postgres, f"{on_postgres.topic}--v2"
     admin = AdminClient({"bootstrap.servers": outbox.servers})

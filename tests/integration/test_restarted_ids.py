@@ -42,6 +42,7 @@ def _left_by_clean_up(outbox):
     return outbox.keys_in_table()
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_rows_that_repeat_events_after_the_ids_restart_are_reported_and_kept(outbox):
     outbox.configure_for(log=False, delete_after_ms=0)
     outbox.bridge.call("init")
@@ -138,6 +139,7 @@ def test_a_repeat_that_the_trigger_of_0_3_0_has_dropped_is_kept(outbox, tmp_path
     assert _left_by_clean_up(outbox) == ["a"]
 
 
+@pytest.mark.slow_cases("postgresql")
 def test_from_the_log_they_are_published_and_verify_finds_their_own_records(outbox):
     outbox.configure_for(log=True)
     outbox.bridge.call("init")

@@ -19,6 +19,7 @@ from tests.waiting import wait_until
         pytest.param("mariadb", True, marks=pytest.mark.slow),
     ],
 )
+@pytest.mark.slow_cases("postgresql-False", "sqlite-False")
 def test_no_event_of_the_new_stream_is_dropped(request, product, log, tmp_path, kafka, app):
     url = f"sqlite:///{tmp_path}/j.db" if product == "sqlite" else url_of(request, product)
     stage = OutboxStage(tmp_path, url, kafka.bootstrap_servers, app)

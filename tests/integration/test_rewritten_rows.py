@@ -50,6 +50,7 @@ def _lose_track(outbox, *, log):
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])
+@pytest.mark.slow_cases("mariadb-trigger")
 def test_a_reanchor_publishes_no_rewritten_row_again(outbox, log):
     _publish(outbox, "a", "b", log=log, columns={"headers": ["id"]})
     outbox.sql(_REWRITE)
@@ -104,6 +105,7 @@ def test_a_row_that_an_update_has_made_another_is_a_new_event(outbox, change, co
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("timed", [True, False])
+@pytest.mark.slow_cases("postgresql-True")
 def test_a_row_with_a_reused_id_is_a_new_event(outbox, timed):
     _publish(outbox, "a", columns={} if timed else _UNTIMED)
     outbox.sql(f"TRUNCATE outbox{' RESTART IDENTITY' if outbox.is_postgres else ''}")
@@ -128,6 +130,7 @@ def test_a_rewritten_row_that_the_log_still_has_is_published_once(outbox):
 
 
 @pytest.mark.sampled
+@pytest.mark.slow_cases("mariadb")
 def test_a_wider_filter_gets_the_rewritten_rows_of_the_backfill(outbox):
     outbox.add("a")
     _publish(outbox, "a", topics={"exclude": [outbox.topic]})
@@ -245,6 +248,7 @@ def _drop_copy_table(outbox):
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("columns", [{}, _UNTIMED], ids=["timed", "untimed"])
+@pytest.mark.slow_cases("postgresql-timed")
 def test_the_repair_of_a_copy_table_publishes_no_row_again(outbox, columns):
     _publish(outbox, "a", log=False, columns=columns)
     _drop_copy_table(outbox)

@@ -88,6 +88,7 @@ def _postgresql(request, _, folder, kafka, app):
 @pytest.mark.parametrize(
     "product", ["postgresql", "mariadb", pytest.param("mysql", marks=pytest.mark.stores)]
 )
+@pytest.mark.slow_cases("postgresql-log", "mariadb-trigger")
 def test_from_discover_to_the_clean_up(request, product, log, tmp_path, kafka, app):
     set_up = _postgresql if product == "postgresql" else _mysql
     outbox, url = set_up(request, product, tmp_path, kafka, app)

@@ -74,12 +74,14 @@ def _checked(monkeypatch, outbox, send):
     return [(one.level, one.what) for one in check_in_shadow(context, 1, watch)]
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_every_short_lived_row_is_compared(monkeypatch, outbox):
     found = _checked(monkeypatch, outbox, lambda _, record: record)
     assert found == [("ok", "130 new rows and 130 records: 130 agree")]
     assert len(outbox.records()) == 130
 
 
+@pytest.mark.slow_cases("postgresql")
 def test_each_difference_and_each_lost_row_is_counted(monkeypatch, outbox):
     def send(n, record):
         if n in (7, 8):
@@ -97,6 +99,7 @@ def test_each_difference_and_each_lost_row_is_counted(monkeypatch, outbox):
     assert lost.endswith("the row 8; the row 9")
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_discover_learns_from_rows_that_no_read_of_the_table_sees(monkeypatch, outbox):
     def send(_, record):
         return record | {"value": json.dumps({"data": json.loads(record["value"])})}
@@ -117,6 +120,7 @@ def test_discover_learns_from_rows_that_no_read_of_the_table_sees(monkeypatch, o
     assert "\n    delete_after_ms: 0 " in found.yaml
 
 
+@pytest.mark.slow_cases("postgresql")
 def test_a_pollers_tombstones_need_a_compacted_topic(monkeypatch, outbox):
     outbox.sql("DROP TABLE outbox")
     outbox.sql(

@@ -65,6 +65,7 @@ def _keep(event, tx):
 
 @pytest.mark.sampled
 @either_way
+@pytest.mark.slow_cases("mariadb-trigger")
 def test_replay_reanchor_and_clean_up_keep_the_bytes(outbox, log):
     outbox.add("a", "b")
     _configure(outbox, log, delete_after_ms=0)
@@ -113,6 +114,7 @@ def test_a_row_that_does_not_fit_is_parked_until_the_shape_allows_it(outbox, log
 
 @pytest.mark.sampled
 @either_way
+@pytest.mark.slow_cases("postgresql-log")
 def test_a_tombstone_has_the_headers_and_reaches_a_projection(outbox, log):
     nullable = "ALTER body DROP NOT NULL" if outbox.is_postgres else "MODIFY body text"
     outbox.sql(f"ALTER TABLE outbox {nullable}")

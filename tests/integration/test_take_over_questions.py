@@ -49,6 +49,7 @@ def _insert(outbox, key, sent_at):
 
 
 @_READERS
+@pytest.mark.slow_cases("postgresql-log", "postgresql-trigger", "mariadb-log")
 def test_a_row_that_is_inserted_as_sent_is_left_out(outbox, log):
     outbox.configure_for(log=log)
     outbox.bridge.call("init")
@@ -80,6 +81,7 @@ def test_a_row_that_the_poller_has_passed_over_is_a_question(outbox):
 
 
 @_READERS
+@pytest.mark.slow_cases("postgresql-log", "mariadb-log", "mariadb-trigger")
 def test_a_commit_after_the_last_poll_is_no_question(outbox, log):
     slow_row = "INSERT INTO outbox (topic, message_key, body) VALUES (:topic, 'slow', :body)"
     with closing(outbox.engine.connect()) as slow:
@@ -109,6 +111,7 @@ def test_a_waiting_row_is_not_compared_with_another_services_records(outbox):
     assert "of-others" not in outbox.bridge.call("check", "--connect")
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_a_failed_proof_stops_the_first_start(outbox):
     outbox.add(*"abcdef")
     _poll(outbox)
@@ -183,6 +186,7 @@ def test_a_second_hand_over_repeats_no_row_and_reports_no_loss(outbox, log, poll
 
 @pytest.mark.sampled
 @_READERS
+@pytest.mark.slow_cases("mariadb-trigger")
 def test_a_second_cut_over_beside_another_services_records(outbox, log, monkeypatch):
     def publish_beside_another_service(*arguments):
         producer = outbox.producer(partitioner="murmur2")
@@ -206,6 +210,7 @@ def test_a_second_cut_over_beside_another_services_records(outbox, log, monkeypa
     assert outbox.consumed() == outbox.written | {"other": ["theirs"]}
 
 
+@pytest.mark.slow_cases("postgresql")
 def test_a_topic_that_is_created_again_gets_its_partitions(outbox):
     outbox.configure_for(log=True)
     outbox.bridge.call("init")
@@ -218,6 +223,7 @@ def test_a_topic_that_is_created_again_gets_its_partitions(outbox):
     assert {record.key: record.partition for record in outbox.records()} == places
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_parked_rows_go_on_once_their_maps_have_entries(outbox):
     def configure(topics, names):
         header = {"from": "message_key", "map": names}

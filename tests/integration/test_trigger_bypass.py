@@ -34,6 +34,7 @@ def _bypassed(outbox):
 @pytest.mark.parametrize("start", ["beginning", "now"])
 @pytest.mark.parametrize("database", DATABASES)
 @pytest.mark.sampled
+@pytest.mark.slow_cases("postgresql-beginning")
 def test_the_row_is_counted_until_the_hint_publishes_it(
     request, tmp_path, kafka, app, database, start
 ):

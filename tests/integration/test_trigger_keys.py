@@ -33,6 +33,7 @@ def _differences(outbox):
 @pytest.mark.parametrize(
     "columns", [{}, pytest.param({"id": None}, marks=pytest.mark.slow)], ids=["with ids", "without"]
 )
+@pytest.mark.slow_cases("postgresql-with ids")
 def test_the_keys_of_rows_that_are_gone_go_without_a_false_alarm(outbox, columns):
     outbox.configure_for(log=False, columns=columns)
     outbox.bridge.call("init")
@@ -55,6 +56,7 @@ def test_the_keys_of_rows_that_are_gone_go_without_a_false_alarm(outbox, columns
     assert (outbox.consumed(), _differences(outbox)) == (outbox.written, {})
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_an_event_with_a_row_for_each_topic_reaches_both(outbox):
     outbox.sql("ALTER TABLE outbox ADD COLUMN event varchar(36)")
     outbox.configure_for(log=False, delete_after_ms=0, columns={"event_id": "event"})

@@ -39,6 +39,7 @@ def _installed(database_url, tmp_path, kafka, app, **journal):
         ("wal", "schema"),
     ],
 )
+@pytest.mark.slow_cases("auto-schema", "wal-table and owner")
 def test_a_swap_before_the_first_relay(database_url, tmp_path, kafka, app, ordering, kind):
     stage = _installed(database_url, tmp_path, kafka, app, ordering=ordering)
     other, swap, back = _SWAPS[kind]

@@ -26,6 +26,7 @@ def _refusal(stage):
 
 @every_source
 @pytest.mark.sampled
+@pytest.mark.slow_cases("postgresql-True")
 def test_uninstall_waits_for_the_backfill_and_for_new_rows(outbox, log):
     outbox.add("sent")
     outbox.sql("UPDATE outbox SET sent_at = now()")

@@ -55,6 +55,7 @@ def test_every_command_works_on_a_journal_that_is_read_from_the_binary_log(
 
 
 @pytest.mark.parametrize("layout", _SUBJECTS)
+@pytest.mark.slow_cases("mariadb-bridge")
 def test_a_late_commit_is_published_by_a_relay_that_has_passed_its_id(
     bare_shop: Shop, mysql_url: str, layout: str
 ) -> None:

@@ -29,6 +29,7 @@ def _require_records(stage, expected):
         for case in product(TABLES, WAYS)
     ],
 )
+@pytest.mark.slow_cases("masstransit-trigger")
 def test_each_row_is_published_once_whatever_happens_to_it_later(stage, layout, way):
     table, expected = TABLES[layout], []
 

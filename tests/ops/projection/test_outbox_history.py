@@ -86,6 +86,7 @@ def test_a_key_in_two_topics_of_which_one_has_lost_its_records(outbox, model):
 
 
 @_READERS
+@pytest.mark.slow_cases("trigger")
 def test_deleted_rows_of_the_poller_whose_keys_have_newer_rows(outbox, model, log):
     _replace_poller(outbox, log=log)
     outbox.add("a", "b", "c")
@@ -103,6 +104,7 @@ def test_deleted_rows_of_the_poller_whose_keys_have_newer_rows(outbox, model, lo
 
 
 @_READERS
+@pytest.mark.slow_cases("log")
 def test_records_that_the_poller_repeated_or_did_not_mark_are_no_loss(outbox, model, log):
     Administrator(outbox.servers).create_topic(outbox.topic, {"retention.ms": "-1"}, 4)
     outbox.add("a", "b")
@@ -147,6 +149,7 @@ def test_a_row_that_was_redacted_under_the_trigger(outbox, model):
 
 
 @_READERS
+@pytest.mark.slow_cases("trigger")
 def test_a_poller_without_a_mark_after_its_cut_over(outbox, model, log):
     Administrator(outbox.servers).create_topic(outbox.topic, {"retention.ms": "-1"}, 4)
     outbox.add("a", "b")
@@ -162,6 +165,7 @@ def test_a_poller_without_a_mark_after_its_cut_over(outbox, model, log):
 
 
 @_READERS
+@pytest.mark.slow_cases("log")
 def test_a_row_that_was_marked_after_the_relay_had_published_it(outbox, model, log):
     _replace_poller(outbox, log=log)
     outbox.add("a", "b")

@@ -103,6 +103,7 @@ def _expire(outbox):
 
 
 @_READERS
+@pytest.mark.slow_cases("postgresql-trigger", "mariadb-log")
 def test_each_event_is_applied_once_wherever_it_is_at_the_cut(outbox, model, log, monkeypatch):
     _replace_poller(outbox, log=log, more={"relay": {"shards": 2}})
     outbox.add("a", "expired")
@@ -129,6 +130,7 @@ def test_each_event_is_applied_once_wherever_it_is_at_the_cut(outbox, model, log
 
 
 @_READERS
+@pytest.mark.slow_cases("postgresql-log", "postgresql-trigger", "mariadb-trigger")
 def test_wait_for_knows_the_rows_of_the_poller(outbox, model, log, tmp_path):
     model.change(store=SqlStore(f"sqlite:///{tmp_path / 'model.db'}"))
     _replace_poller(outbox, log=log, columns={"headers": ["id"]})
@@ -148,6 +150,7 @@ def test_wait_for_knows_the_rows_of_the_poller(outbox, model, log, tmp_path):
 
 
 @_READERS
+@pytest.mark.slow_cases("postgresql-log", "mariadb-log", "mariadb-trigger")
 def test_a_topic_that_the_relay_has_yet_to_create(outbox, model, log, app, tmp_path):
     model.change(store=SqlStore(f"sqlite:///{tmp_path / 'model.db'}"))
     topics = {"name": f"{app}.{{tag}}"}
@@ -213,6 +216,7 @@ def test_while_writers_and_a_relay_run(outbox, model, log):
 
 
 @_READERS
+@pytest.mark.slow_cases("postgresql-log", "mariadb-log", "mariadb-trigger")
 def test_parked_rows_are_left_to_their_release(outbox, model, log):
     _replace_poller(outbox, log=log)
     administrator = Administrator(outbox.servers)
@@ -236,6 +240,7 @@ def test_parked_rows_are_left_to_their_release(outbox, model, log):
 
 
 @_READERS
+@pytest.mark.slow_cases("postgresql-log", "postgresql-trigger", "mariadb-log")
 def test_deleted_rows_are_refused_until_the_loss_is_accepted(outbox, model, log):
     _replace_poller(outbox, log=log)
     outbox.add("a", "gone")
@@ -258,6 +263,7 @@ def test_deleted_rows_are_refused_until_the_loss_is_accepted(outbox, model, log)
 
 
 @_READERS
+@pytest.mark.slow_cases("postgresql-trigger", "mariadb-log", "mariadb-trigger")
 def test_a_poller_that_deleted_its_rows_is_refused(outbox, model, log):
     outbox.configure_for(log=log, columns={"sent": False})
     outbox.bridge.call("init")
@@ -298,6 +304,7 @@ def test_rows_in_an_unknown_order_need_a_decision(tmp_path, database_url, kafka,
 
 @_READERS
 @pytest.mark.parametrize("keeps_rows", [True, False], ids=["kept", "deleted"])
+@pytest.mark.slow_cases("kept-trigger", "deleted-log")
 def test_after_a_cut_over(tmp_path, database_url, kafka, app, monkeypatch, log, keeps_rows):
     outbox = Outbox(tmp_path, database_url, kafka.bootstrap_servers, app, keeps_rows=keeps_rows)
     outbox.configure({"ordering": "wal"} if log else {})

@@ -38,6 +38,7 @@ def outbox(request, tmp_path, kafka, app):
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])
+@pytest.mark.slow_cases("postgresql-log")
 def test_marked_rows_are_counted_or_sent_first(outbox, log):
     Administrator(outbox.servers).create_topic(outbox.topic, {"retention.ms": "-1"}, 4)
     outbox.add("a", "b")
@@ -123,6 +124,7 @@ def test_a_redacted_row_is_sent_as_it_is_now(outbox, log):
     assert _values(outbox) == {"a": [-1, 1], "b": [0]}
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_rows_that_had_expired_at_a_new_installation_keep_their_place(outbox):
     outbox.configure_for(log=False, columns={"sent": False})
     outbox.bridge.call("init")

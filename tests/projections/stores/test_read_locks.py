@@ -111,6 +111,7 @@ READS = {
 }
 
 
+@pytest.mark.slow_cases("asyncpg")
 def test_the_applications_update_is_kept_however_the_row_is_read(url):
     def handler(_event, tx):
         found = tx.scalar(text(read), {"id": 1})
