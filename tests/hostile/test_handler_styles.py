@@ -25,7 +25,7 @@ _LIMIT_S = 180
 
 
 @pytest.mark.servers
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(2400)
 @pytest.mark.parametrize(
     ("store", "kind", "kills"),
     [

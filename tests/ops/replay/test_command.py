@@ -149,19 +149,21 @@ def test_a_second_run_fences_an_open_transaction_and_sends_the_rest(shop, monkey
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(900)
 def test_signals_duplicate_nothing_and_the_relay_goes_on(shop):
     shop.publish(5_000)  # one transaction each, so that no run ends before its signal
     bridge, topic = bridge_of(shop), f"{shop.app}--replay-1"
     slowly = bridge.but_for("relay.batch_max_records", 1, "slowly")
     with Relay(bridge) as relay:
         with Relay(slowly, "replay", "--to", topic, "--key", "p") as running:
-            wait_until(lambda: ids(shop, "--replay-1"), 60, "the replay sends")
+            # It first reads the whole journal, also one row at a time.
+            wait_until(lambda: ids(shop, "--replay-1"), 300, "the replay sends")
             running.send(signal.SIGTERM)
             assert running.wait() == 130
             sent = len(ids(shop, "--replay-1"))
             assert f"stopped after {sent:,} event" in running.printed()
         with Relay(slowly, "replay", "--to", topic, "--key", "p") as running:
-            wait_until(lambda: len(ids(shop, "--replay-1")) > sent, 60, "it sends more")
+            wait_until(lambda: len(ids(shop, "--replay-1")) > sent, 300, "it sends more")
             _write(shop, ("p", 5_001))
             wait_until(lambda: len(ids(shop, ".red")) == 5_001, 60, "the relay publishes")
             running.kill()

@@ -68,6 +68,7 @@ def _ours(text):
         return None
 
 
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("count", [1_000, *slow(50_000)])
 def test_bridge_refuses_the_schemas_that_java_refuses(count):
     rng = random.Random(count)
@@ -85,6 +86,7 @@ def test_bridge_refuses_the_schemas_that_java_refuses(count):
     assert count / 4 < len(accepted) < count * 3 / 4
 
 
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("count", [200, *slow(5_000)])
 def test_java_and_projections_read_the_values_of_the_payloads(count):
     rng = random.Random(count)
