@@ -164,7 +164,7 @@ def test_after_flush_and_load_the_relay_stops_and_a_reanchor_doubles_nothing(bri
 
 
 @pytest.mark.servers
-@pytest.mark.slow_cases("psycopg", "mariadb")
+@pytest.mark.slow_cases("sqlite", "mariadb")
 def test_a_relay_that_runs_during_flush_and_load_stops(bridge, tmp_path):
     _append(*_ENTITIES)
     bridge.run("relay", "--until-caught-up")

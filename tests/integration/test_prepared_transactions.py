@@ -34,7 +34,6 @@ def _run(outbox, *statements):
 
 @pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])
 @pytest.mark.parametrize("product", DATABASES)
-@pytest.mark.slow_cases("postgresql-log", "postgresql-trigger", "mariadb-trigger")
 def test_it_refuses_until_they_have_ended(request, monkeypatch, tmp_path, kafka, app, product, log):
     monkeypatch.setattr(prepared, "WAIT_S", 0.5)
     outbox = OutboxStage(tmp_path, url_of(request, product), kafka.bootstrap_servers, app)
